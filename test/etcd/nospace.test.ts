@@ -3,8 +3,8 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
-import { fill, fillFreePagesToo, fillUntilFull } from '../support/etcd/fill.ts';
-import { QUOTA_RULE_ONLY, fillToQuota, QUOTA, startFullCluster } from '../support/etcd/full-cluster.ts';
+import { fill, fillWithHistory } from '../support/etcd/fill.ts';
+import { QUOTA_RULE_ONLY, QUOTA, startFullCluster } from '../support/etcd/full-cluster.ts';
 import { listLoggedMembers, hasMessage } from '../support/run/log-lines.ts';
 import { startProxiedCluster, beforeFirst } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
@@ -89,7 +89,7 @@ describe('NOSPACE', () => {
   test('a database that fills up during the backup is reported, and freed by the next run', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     const { cluster } = proxied;
-    proxied.before('Maintenance/Snapshot', () => fillFreePagesToo(cluster, () => fillToQuota(proxied)));
+    proxied.before('Maintenance/Snapshot', () => fillWithHistory(cluster));
     const report = assertRunEnded(await runJob(proxied.env(QUOTA_RULE_ONLY)), 5, 'partial');
     assertSteps(report, { lock: 'done', disarm: ['refused', 'etcd-still-full'] });
     proxied.before('Maintenance/Snapshot', () => {});
@@ -195,9 +195,7 @@ const untoldQuota: ClusterOptions = { version: '3.5', httpElsewhere: true };
 test('with the defaults, a run at NOSPACE also compacts history within COMPACTION_RETENTION', async () => {
   await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
   const { cluster } = proxied;
-  await fillFreePagesToo(cluster, () =>
-    fillUntilFull(cluster, { keys: 1, valueBytes: 32_768, overwrites: 600 }),
-  );
+  await fillWithHistory(cluster, 32_768);
   const defaults = { ...cluster.env, BACKUP_STORE: `file://${proxied.store}` };
 
   const off = await runJob({ ...defaults, COMPACTION_SHORTEN_WHEN_FULL: 'false' });

@@ -4,14 +4,7 @@ import { describe, test } from 'node:test';
 import type { Finding } from '../../src/check/finding.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { COMPACT_REV_KEY, readRevision } from '../support/etcd/compaction.ts';
-import {
-  deleteAll,
-  fill,
-  fillRevisions,
-  fillUntilFull,
-  fillFreePagesToo,
-  fillWithLiveData,
-} from '../support/etcd/fill.ts';
+import { deleteAll, fill, fillRevisions, fillWithHistory, fillWithLiveData } from '../support/etcd/fill.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
 import { runJson } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
@@ -96,9 +89,6 @@ describe('history fills 84 % of the quota', () => {
       }
     });
 });
-
-const fillWithHistory = (cluster: Cluster) =>
-  fillFreePagesToo(cluster, () => fillUntilFull(cluster, { keys: 1, valueBytes: 65_536, overwrites: 100 }));
 
 describe('history has caused NOSPACE', () => {
   for (const { name, env } of ROWS)

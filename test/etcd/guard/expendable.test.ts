@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { fill, fillFreePagesToo, fillWithLiveData } from '../../support/etcd/fill.ts';
+import { fill, fillWithHistory, fillWithLiveData } from '../../support/etcd/fill.ts';
 import { QUOTA_RULE_ONLY, fillToQuota, QUOTA } from '../../support/etcd/full-cluster.ts';
 import {
   type ProxiedCluster,
@@ -60,7 +60,7 @@ describe('live data that fills the quota', () => {
   test('history is kept with COMPACTION_SHORTEN_WHEN_FULL=false, and so are the Events', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     await fill(proxied.cluster, { prefix: EVENTS, keys: 20, valueBytes: 1000 });
-    await fillFreePagesToo(proxied.cluster, () => fillToQuota(proxied));
+    await fillWithHistory(proxied.cluster);
     const env = {
       COMPACTION_SHORTEN_WHEN_FULL: 'false',
       COMPACTION_RETENTION: '10000',

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from './cluster-handle.ts';
+import { readQuota } from './metrics.ts';
 import { type Connection, openConnection, encodeField } from './raw-grpc.ts';
 
 export interface FillOptions {
@@ -70,26 +71,37 @@ async function fillWithNewKeys(
   }, /database space exceeded/);
 }
 
+/** A run disarms NOSPACE below 98 % of the quota. */
+const FULL_USAGE = 0.985;
+const MAX_PASSES = 10;
+
 /**
- * Calls `fillUp` twice, so that a defragmentation alone cannot end NOSPACE. The quota also counts free pages,
- * whose share depends on when etcd commits. It counts the refused request too, so write small transactions.
+ * Raises NOSPACE so that a defragmentation alone cannot end it. The quota also counts free pages, whose share depends on when etcd
+ * commits. So this defragments and tops up until the file stays full.
+ * @param topUp writes small transactions, because the quota counts the refused request too
  */
-export async function fillFreePagesToo(
-  cluster: Cluster,
-  fillUp: (pass: number) => Promise<void>,
-): Promise<void> {
-  await fillUp(1);
-  await cluster.etcdctl('defrag');
-  await cluster.etcdctl('alarm', 'disarm');
-  await fillUp(2);
+async function fillFreePages(cluster: Cluster, topUp: (pass: number) => Promise<void>): Promise<void> {
+  const full = FULL_USAGE * (await readQuota(cluster));
+  for (let pass = 2; pass <= MAX_PASSES; pass += 1) {
+    await cluster.etcdctl('defrag');
+    const isFull = (await cluster.status()).every(({ dbSize }) => dbSize >= full);
+    await cluster.etcdctl('alarm', 'disarm');
+    await topUp(pass);
+    if (isFull) return;
+  }
+  assert.fail('a defragmentation still makes room');
 }
 
 /** Raises NOSPACE with live data, so that only a deletion or a higher quota ends it. */
 export async function fillWithLiveData(cluster: Cluster, prefix = DEFAULT_PREFIX): Promise<void> {
-  // The second pass has tiny transactions: the refused one and the free pages must stay below 2 % of the quota.
-  await fillFreePagesToo(cluster, (pass) =>
-    pass === 1 ? fillWithNewKeys(cluster, `${prefix}1-`) : fillWithNewKeys(cluster, `${prefix}2-`, 4, 4000),
-  );
+  await fillWithNewKeys(cluster, `${prefix}1-`);
+  await fillFreePages(cluster, (pass) => fillWithNewKeys(cluster, `${prefix}${pass}-`, 4, 4000));
+}
+
+/** Raises NOSPACE with the history of one key, so that only a compaction or a higher quota ends it. */
+export async function fillWithHistory(cluster: Cluster, valueBytes = 65_536): Promise<void> {
+  await fillUntilFull(cluster, { keys: 1, valueBytes, overwrites: 600 });
+  await fillFreePages(cluster, () => fillUntilFull(cluster, { keys: 1, valueBytes: 16_384, overwrites: 10 }));
 }
 
 /** Makes `revisions` revisions by as many puts of small values to `keys` keys. */

@@ -27,6 +27,10 @@ async function scrape({ members, access: { tls } }: Cluster): Promise<string[]> 
 const findValues = (pages: string[], pattern: RegExp) =>
   pages.map((page) => Number(pattern.exec(page)?.[1] ?? 0));
 
+/** The lowest quota of the members, in bytes. */
+export const readQuota = async (cluster: Cluster): Promise<number> =>
+  Math.min(...findValues(await scrape(cluster), /^etcd_server_quota_backend_bytes (\S+)$/m));
+
 /** The codes that the etcd mixin's alert etcdHighNumberOfFailedGRPCRequests counts. */
 const FAILED_CALLS =
   /^grpc_server_handled_total\{grpc_code="(Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded)".* [1-9]\S*$/gm;
