@@ -56,7 +56,7 @@ function measure(file: Buffer) {
 }
 
 /** Compares the prediction and the measurement with a real defragmentation, and then again with a second one. */
-async function assertPredicted(t: TestContext, cluster: Cluster) {
+async function assertPredicted(t: TestContext, cluster: Cluster, maxReplacedBytes = 2 * MIB) {
   for (const state of ['aged', 'defragmented']) {
     const BACKUP_STORE = `${cluster.folder}/${state}`;
     assertRunEnded(await runJob({ ...cluster.env, BACKUP_STORE }, { args: ['backup'] }), 0, 'ok');
@@ -67,7 +67,7 @@ async function assertPredicted(t: TestContext, cluster: Cluster) {
     // etcd's size in use includes the pages that its last commits have replaced, and one leaf with large values has megabytes.
     // Both figures of the manifest contain those pages, so only their difference is exact.
     const predicted = used + afterDefrag - inUse;
-    assert.ok(Math.abs(inUse - used) < 8 * MIB, `${inUse} in use, ${used} in the tree`);
+    assert.ok(Math.abs(inUse - used) < maxReplacedBytes, `${inUse} in use, ${used} in the tree`);
     await cluster.etcdctl('defrag');
     const real = await waitForStableSize(cluster);
     for (const [method, size] of Object.entries({ predicted, measured })) {
@@ -115,7 +115,7 @@ test(`the prediction holds if updates have scattered the pages of two sizes over
   }
   await fill(cluster, { keys: 2, valueBytes: 1_000_000 });
   await compactAll(cluster);
-  await assertPredicted(t, cluster);
+  await assertPredicted(t, cluster, 8 * MIB);
 });
 
 test('a file with another page size gets no gain from packing, because the host decides the new page size', async () => {
