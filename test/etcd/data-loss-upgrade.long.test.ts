@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
@@ -7,10 +6,9 @@ import { deleteAll, fill } from '../support/etcd/fill.ts';
 import { toPrefix } from '../support/ordinary/events.ts';
 import { assertCommandEnded } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
-import { runProgram } from '../support/process/run-program.ts';
 import { getReport } from '../support/run/report.ts';
+import { checkOutSources } from '../support/util/check-out.ts';
 import { assertMentions } from '../support/util/mentions.ts';
-import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { waitForNextSecond } from '../support/util/wait.ts';
 
@@ -18,16 +16,9 @@ import { waitForNextSecond } from '../support/util/wait.ts';
 
 const release = await scratchFolder('release');
 after(() => release[Symbol.asyncDispose]());
-await runProgram(
-  'git',
-  ['archive', `--output=${release.path}/release.tar`, '112961fe', 'src', 'package.json'],
-  { cwd: REPOSITORY },
-);
-await runProgram('tar', ['-xf', 'release.tar'], { cwd: release.path });
-await symlink(join(REPOSITORY, 'node_modules'), join(release.path, 'node_modules'));
 
 type Version = { script?: string };
-const OLD: Version = { script: join(release.path, 'src/main.ts') };
+const OLD: Version = { script: await checkOutSources('112961fe', release.path) };
 const NEW: Version = {};
 
 type Counts = Record<string, number>;

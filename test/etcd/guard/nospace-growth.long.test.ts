@@ -13,11 +13,11 @@ import {
   SCALED_SETTINGS,
   startNearlyFull,
 } from '../../support/etcd/nearly-full.ts';
-import { unpackRelease } from '../../support/process/released-sources.ts';
 import { runJson } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { getReport } from '../../support/run/report.ts';
+import { checkOutSources } from '../../support/util/check-out.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 
@@ -93,7 +93,7 @@ for (const [name, inUse, fillUp, env] of [
 ] as const)
   test(`after an upgrade, the guard ends a NOSPACE by ${name} on which 0.5.14 has given up`, async (t) => {
     await using scratch = await scratchFolder('release');
-    const script = await unpackRelease('b44610e5', scratch.path);
+    const script = await checkOutSources('b44610e5', scratch.path);
     await using full = await startNearlyFull(GROWING, inUse);
     await fillUp(full.cluster);
     const checkReleased = () => runJob({ ...full.env, ...env }, { script, args: ['guard'] });

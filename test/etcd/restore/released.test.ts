@@ -1,7 +1,7 @@
 import { after, before, test } from 'node:test';
-import { unpackRelease } from '../../support/process/released-sources.ts';
 import { assertCommandEnded } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
+import { checkOutSources } from '../../support/util/check-out.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { type FakeNode, startFakeCluster } from './fake-node.ts';
 import {
@@ -24,7 +24,7 @@ let file: string;
 
 before(async () => {
   const { path } = stack.use(await scratchFolder('release'));
-  script = await unpackRelease('5b24b2d', path);
+  script = await checkOutSources('5b24b2d', path);
   cluster = stack.use(await startFakeCluster(3));
   await cluster.node(0).etcdctl('put', KEY, 'then');
   file = await saveSnapshot(cluster.node(0));
