@@ -19,7 +19,7 @@ import { sendWarning } from './metrics.ts';
 const STORE_TIMEOUT_MS = 30_000;
 
 /** The decision, with a reason that has the current usage. `quiet`: the usage has fallen since the probe. */
-export interface RescueAssessment {
+export interface RescueAssessment extends Pick<RescueDecision, 'lacksGain' | 'reassessUsage'> {
   kind: RescueDecision['kind'] | 'quiet';
   reason: string;
   /** What fills the database, if that is known. */
@@ -88,7 +88,7 @@ export async function assessRescue(
   const figures = { member: fullest.member.name || fullest.member.id, usage: fullest.usage, ...cause };
   for (const warning of await sendWarning(figures, config.clusterName ?? client.id, config.sinks, signal))
     logWarning(log, warning);
-  return { kind: 'warn', reason, filledBy: cause?.filledBy, nextStep: cause?.nextStep, isWriteLoop };
+  return { ...decision, reason, filledBy: cause?.filledBy, nextStep: cause?.nextStep, isWriteLoop };
 }
 
 interface LastRescue {

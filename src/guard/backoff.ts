@@ -26,6 +26,7 @@ export class Backoff {
   private assessedAt = -Infinity;
   /** The lowest usage since the last assessment. */
   private lowestUsage = 0;
+  private reassessUsage = Infinity;
 
   get isActive(): boolean {
     return performance.now() < this.until;
@@ -42,12 +43,14 @@ export class Backoff {
     if (isUrgent && this.lowestUsage < URGENT_USAGE) return true;
     if (hasPassedDefragUsage(config, this.lowestUsage, usage)) return true;
     if (this.isActive && (!isUrgent || now - this.ranAt < DEFAULT_PAUSE_MS)) return false;
+    if (usage >= this.reassessUsage) return true;
     return now - this.assessedAt >= Math.min(minPauseMs, DEFAULT_PAUSE_MS) / ASSESSMENTS_PER_PAUSE;
   }
 
   record(outcome: CheckResult, maxPauseMs: number): void {
-    const { kind, usage = Infinity } = outcome;
+    const { kind, usage = Infinity, reassessUsage = Infinity } = outcome;
     if (kind === 'assessed' || isRun(outcome) || usage < this.lowestUsage) this.lowestUsage = usage;
+    if (kind === 'assessed' || isRun(outcome)) this.reassessUsage = reassessUsage;
     if (kind === 'assessed') this.assessedAt = performance.now();
     if (kind === 'run') this.assessedAt = -Infinity;
     if (isRun(outcome)) this.ranAt = performance.now();

@@ -27,6 +27,8 @@ export interface CheckResult {
   exitCode: number;
   /** The quota usage of the fullest member at the probe, if the check got that far. */
   usage?: number | undefined;
+  /** From this usage, the next assessment must not wait. */
+  reassessUsage?: number | undefined;
   notice?: Notice;
 }
 
@@ -151,7 +153,7 @@ async function actNearQuota(
   const { config } = configuration;
   const { context, log, logFinding } = options;
   const { assessRescue } = await import('./assess.ts');
-  const { kind, reason, filledBy, nextStep, isWriteLoop } = await assessRescue(
+  const { kind, reason, filledBy, nextStep, isWriteLoop, lacksGain, reassessUsage } = await assessRescue(
     config,
     fullest,
     log,
@@ -167,15 +169,15 @@ async function actNearQuota(
     return { kind: 'assessed', exitCode: EXIT.ok };
   }
   const cause = filledBy === undefined ? '' : `. Filled by: ${filledBy}`;
-  // A run may help if a step is off: it can still compact, and without backups the estimate is a minimum.
-  const verdict =
-    config.defrag.enabled && config.backup.enabled ? 'a run would not help' : 'the guard starts no run';
+  // Without backups, the estimate is a minimum.
+  const verdict = lacksGain && config.backup.enabled ? 'a run would not help' : 'the guard starts no run';
   const problem = withCode('quota-nearly-full', `etcd is nearly full, and ${verdict}: ${reason}${cause}`);
   // A write loop is another problem, and is not held back as a repeat.
   const key = isWriteLoop ? 'nearly-full history' : 'nearly-full';
   return {
     kind: 'assessed',
     exitCode: EXIT.ok,
+    reassessUsage,
     notice: createNotice(key, problem, nextStep ?? adviseOnRoom(config)),
   };
 }

@@ -5,6 +5,7 @@ import type { Policy } from '../run/plan/decision.ts';
 import { decideDefragmentation, decideMembers } from '../run/plan/defragment.ts';
 import { filterAlarms, formatMemberById } from '../run/plan/health.ts';
 import { findFullestMember, formatQuotaUsage, type FullestMember, getQuota } from '../run/plan/quota.ts';
+import { DAY_MS } from '../util/async.ts';
 import { formatDuration, formatMebibytes, formatPercent } from '../util/format.ts';
 
 // Decides whether `guard` starts a run. The first decision rests on the probe alone, the second one also on the store.
@@ -75,11 +76,16 @@ export interface RescueDecision {
   reason: string;
   /** The remedy, if it does not depend on what fills the database. */
   nextStep?: string;
+  /** Whether the reason for a warning is that a run would free less than DEFRAG_MIN_RECLAIM. */
+  lacksGain?: boolean;
+  /** The usage from which a growing file can turn a warning into a run. */
+  reassessUsage?: number;
 }
 
 interface Assessment {
   fullest: FullestMember;
   estimate: Estimate;
+  now: Date;
   /** The time since the last run that `guard` started; undefined if none is known. */
   sinceRescueMs?: number | undefined;
   /** Whether no client has written since that run. */
@@ -93,7 +99,7 @@ export function decideRescue(
   cluster: ClusterStatus,
   policy: GuardPolicy,
   problems: readonly Diagnostic[],
-  { fullest, estimate, sinceRescueMs = Infinity, isUnchanged = false, disabledDefrag }: Assessment,
+  { fullest, estimate, now, sinceRescueMs = Infinity, isUnchanged = false, disabledDefrag }: Assessment,
 ): RescueDecision {
   const { minPauseMs } = policy.guard;
   if (sinceRescueMs < minPauseMs && fullest.usage < URGENT_USAGE) return toPauseDecision(sinceRescueMs);
@@ -116,11 +122,18 @@ export function decideRescue(
   const bytes = estimate.bytes - refilledBytes + packingGain;
   const packing = packingGain > 0 ? ", and the last backup's prediction" : '';
   const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis}${packing})`;
-  if (bytes >= minBytes) return { kind: 'run', reason: `${formatQuotaUsage(fullest)}, and ${freed}` };
+  if (bytes >= minBytes) {
+    const neededBytes = computeNeededGain(cluster, fullest, now);
+    if (bytes >= neededBytes) return { kind: 'run', reason: `${formatQuotaUsage(fullest)}, and ${freed}` };
+    // Each byte of growth lowers the needed gain by two, and adds one to the gain if it is history.
+    const reassessUsage = fullest.usage + (neededBytes - bytes) / 3 / fullest.quotaBytes;
+    return { kind: 'warn', reason: `${freed}, but ${explainNeededGain(neededBytes)}`, reassessUsage };
+  }
   if (includesHistory) {
     const tooLittle = `${freed}: less than DEFRAG_MIN_RECLAIM (${formatMebibytes(minBytes)})`;
     const refilled = `By the last backup, a defragmentation would not return ${formatMebibytes(refilledBytes)} of free pages`;
-    return { kind: 'warn', reason: refilledBytes > 0 ? `${tooLittle}. ${refilled}` : tooLittle };
+    const reason = refilledBytes > 0 ? `${tooLittle}. ${refilled}` : tooLittle;
+    return { kind: 'warn', reason, lacksGain: true };
   }
   // Each run makes a backup, which is of no use if there is no history.
   if (sinceRescueMs < minPauseMs) return toPauseDecision(sinceRescueMs);
@@ -129,6 +142,29 @@ export function decideRescue(
     reason: `${formatQuotaUsage(fullest)}, and no backup shows how much of that is history`,
   };
 }
+
+/**
+ * The bytes that a run must free to be worth a second pause within a day; 0 if that rule does not apply. kube-apiserver's compaction
+ * frees pages every five minutes, and new writes reuse them, so a defragmented file soon has its old size again.
+ */
+function computeNeededGain(
+  { compactRevKey: key, compactRevision = -1, pauses = [] }: ClusterStatus,
+  { member, status, quotaBytes }: FullestMember,
+  now: Date,
+): number {
+  // kube-apiserver writes its key even if its compactions fail, and the key stays if it stops compacting.
+  const isCompacting =
+    key.kind === 'known' && key.value <= compactRevision && compactRevision <= key.modRevision;
+  // The absolute value keeps a clock that was ahead from prolonging the day.
+  const wasDefragmented = pauses.some(
+    ({ memberId, at }) => memberId === member.id && Math.abs(now.getTime() - Date.parse(at)) < DAY_MS,
+  );
+  return isCompacting && wasDefragmented ? 2 * (quotaBytes - status.dbSize) : 0;
+}
+
+const explainNeededGain = (bytes: number): string =>
+  `the member was defragmented in the last 24 hours, and new writes reuse the pages that kube-apiserver's compaction frees. ` +
+  `So another run must free ${formatMebibytes(bytes)}: twice the room that is left below the quota`;
 
 /** Why DEFRAG_MAX_PAUSE makes a run useless, by the sizes after its compaction; undefined if it does not. */
 function explainLongPause(

@@ -51,6 +51,7 @@ export async function examineMember(examination: Examination): Promise<RescueDec
     decideRescue(cluster, config, plan.problems, {
       fullest,
       estimate: { ...estimate, packingGain },
+      now,
       sinceRescueMs,
       isUnchanged,
       disabledDefrag,

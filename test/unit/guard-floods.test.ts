@@ -73,6 +73,7 @@ async function simulate(t: TestContext, flood: Flood) {
     const { kind } = decideRescue(cluster, config, [], {
       fullest,
       estimate: { bytes: (file - kept) * PERCENT, includesHistory: true, basis: 'the model' },
+      now: new Date(now),
       sinceRescueMs: lastRescue && now - lastRescue.getTime(),
     });
     if (kind !== 'run') return 'assessed';

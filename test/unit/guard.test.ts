@@ -23,6 +23,7 @@ import { MIB } from '../support/util/units.ts';
 import { CLUSTER, putBackup } from '../support/backups/sample-manifest.ts';
 import { createEmptyStore } from '../support/stores/small-store.ts';
 
+const HOUR = 3_600_000;
 const QUOTA = 1000 * MIB;
 const known = { kind: 'known', bytes: QUOTA } as const;
 const quotas = Object.fromEntries(['a', 'b', 'c'].map((name) => [toMemberId(name), known]));
@@ -105,12 +106,15 @@ describe('without a sample, the space that a run can free', () => {
   }
 });
 
+const NOW = new Date('2026-01-01T12:00:00Z');
+
 /** Decides about a run that can free this many MiB, or an unknown amount. */
 function rescue(cluster: ClusterStatus, mib?: number, facts = {}) {
   const estimate = { bytes: (mib ?? 0) * MIB, includesHistory: mib !== undefined, basis: 'x' };
   return decideRescue(cluster, loadPolicy(), findProblems(cluster), {
     fullest: getFullest(cluster),
     estimate,
+    now: NOW,
     ...facts,
   });
 }
@@ -134,6 +138,52 @@ test('above the threshold, the guard starts a run only if it is safe, useful and
   });
 });
 
+/** kube-apiserver has compacted to revision 100 at revision 200, and a member was defragmented some hours ago. */
+function steady(usage: number, { hours = 1, member = 'b', ...changes } = {}): ClusterStatus {
+  const at = new Date(NOW.getTime() - hours * HOUR).toISOString();
+  return filled(usage, {
+    compactRevKey: { kind: 'known', value: 100, modRevision: 200 },
+    compactRevision: 100,
+    pauses: [{ memberId: toMemberId(member), at, ms: 1000, bytes: 500 * MIB }],
+    ...changes,
+  });
+}
+
+test('within a day of a defragmentation under kube-apiserver, a run must free twice the room that is left', (t) => {
+  const decide = (changes: object) => rescue(steady(0.93, changes), 40);
+  assertKinds(t, {
+    'too little at 85 %': [rescue(steady(0.85), 299), 'warn'],
+    'enough at 85 %': [rescue(steady(0.85), 300), 'run'],
+    'too little at 98 %': [rescue(steady(0.98), 39), 'warn'],
+    'enough at 98 %': [rescue(steady(0.98), 40), 'run'],
+    'above the quota': [rescue(steady(1.01), 32), 'run'],
+    'less than DEFRAG_MIN_RECLAIM': [rescue(steady(0.99), 31), 'warn'],
+    'after 23 hours': [decide({ hours: 23.9 }), 'warn'],
+    'after 24 hours': [decide({ hours: 24 }), 'run'],
+    'a clock that was a little ahead': [decide({ hours: -1 }), 'warn'],
+    'a clock that was days ahead': [decide({ hours: -48 }), 'run'],
+    'another member': [decide({ member: 'a' }), 'run'],
+    'a run has compacted up to the key': [decide({ compactRevision: 200 }), 'warn'],
+    'kube-apiserver has stopped compacting': [decide({ compactRevision: 201 }), 'run'],
+    'its compactions fail': [decide({ compactRevision: 99 }), 'run'],
+    'an unknown compact revision': [decide({ compactRevision: undefined }), 'run'],
+    'no kube-apiserver': [decide({ compactRevKey: { kind: 'absent' } }), 'run'],
+  });
+});
+
+test('a warning says that the gain is missing only if that is its reason', () => {
+  const alone = fakeCluster([fakeMember('b', { status: { dbSize: 0.88 * QUOTA } })], { quotas });
+  const others = [
+    rescue(alone, 480),
+    rescue(steady(0.93), 40),
+    rescue(filled(0.95), 500, { isUnchanged: true }),
+    rescue(filled(0.95), 500, { disabledDefrag: 'x' }),
+    rescue(filled(0.95, { downgrade: { kind: 'enabled' } }), 500),
+  ];
+  for (const { kind, lacksGain, reason } of others) assert.ok(kind === 'warn' && !lacksGain, reason);
+  for (const cluster of [filled(0.93), steady(0.93)]) assert.ok(rescue(cluster, 31).lacksGain);
+});
+
 test('the guard names the usual cause only for a resource that often fills a database', (t) => {
   const kyverno = [
     'admissionreports.kyverno.io',
@@ -151,7 +201,6 @@ test('the guard names the usual cause only for a resource that often fills a dat
   assert.deepEqual(['configmaps', 'myevents.example.com'].map(findUsualCause), [undefined, undefined]);
 });
 
-const HOUR = 3_600_000;
 const nameAt = (time: number): string =>
   formatBackupName({ at: new Date(time), revision: 100, compression: 'zstd' });
 
@@ -221,6 +270,43 @@ test('a loop assesses at least every five minutes, and once more each time that 
   }
 });
 
+describe('a loop that holds back for more gain', () => {
+  /** Checks every 30 s for four minutes. @returns the usages at which it assesses, until it starts a run */
+  function watch(t: TestContext, getSizes: (check: number) => [usage: number, gainMib: number]) {
+    let now = 0;
+    t.mock.method(performance, 'now', () => now);
+    const backoff = new Backoff();
+    const assessed: number[] = [];
+    for (let check = 0; check < 8; check += 1, now += 30_000) {
+      const [usage, mib] = getSizes(check);
+      if (!backoff.mayAssess(usage, loadPolicy())) continue;
+      assessed.push(Math.round(100 * usage));
+      const { kind, reassessUsage } = rescue(steady(usage), mib);
+      if (kind === 'run') return { assessed, ran: true };
+      backoff.record({ kind: 'assessed', exitCode: 0, usage, reassessUsage }, HOUR);
+    }
+    return { assessed, ran: false };
+  }
+
+  test('assesses a steady file no more often', (t) =>
+    assert.deepEqual(
+      watch(t, () => [0.93, 40]),
+      { assessed: [93], ran: false },
+    ));
+
+  test('starts a run at the first check at which growing history is enough', (t) =>
+    assert.deepEqual(
+      watch(t, (check) => [0.91 + check / 100, 40 + 10 * check]),
+      { assessed: [91, 96], ran: true },
+    ));
+
+  test('starts a run at the first check at which unused free pages are enough', (t) =>
+    assert.deepEqual(
+      watch(t, (check) => [0.91 + check / 100, 70]),
+      { assessed: [91, 95, 96, 97], ran: true },
+    ));
+});
+
 test('only with a lower threshold, a loop assesses once more when the usage passes DEFRAG_QUOTA_USAGE', (t) => {
   const list = (threshold: number) =>
     listAssessments(t, { threshold }, (minute) => (minute === 1 ? 0.6 : 0.82));
@@ -246,6 +332,7 @@ test('with kube-apiserver, DEFRAG_MAX_PAUSE prevents a rescue only if the data a
     decideRescue({ ...cluster, compactRevKey: { kind: 'known', value: 1, modRevision: 2 } }, policy, [], {
       fullest: getFullest(cluster),
       estimate: { bytes: mib * MIB, includesHistory: true, basis: 'x' },
+      now: NOW,
     }).kind;
   assert.deepEqual(
     [decide(filled(0.57), 200), decide(filled(0.57), 300), decide(filled(0.8), 200)],

@@ -23,7 +23,7 @@ const MAX_BATCH_KEYS = 128;
 const BATCHES_IN_FLIGHT = 8;
 const PUTS_IN_FLIGHT = 256;
 /** A member reports the size of its last commit. A job in a warm process starts sooner than the next one. */
-const COMMIT_INTERVAL_MS = 100;
+export const COMMIT_INTERVAL_MS = 100;
 /** Field numbers in etcd's TxnRequest and RequestOp. */
 const TXN_SUCCESS = 2;
 const REQUEST_PUT = 2;

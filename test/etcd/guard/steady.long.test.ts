@@ -1,0 +1,147 @@
+import assert from 'node:assert/strict';
+import { describe, test, type TestContext } from 'node:test';
+import { deleteAll, fill, fillUntilFull } from '../../support/etcd/fill.ts';
+import { type SteadyCluster, startSteadyCluster } from '../../support/etcd/steady.ts';
+import { shiftClock } from '../../support/process/fake-clock.ts';
+import { startJob } from '../../support/process/run-job.ts';
+import { hasMessage } from '../../support/run/log-lines.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
+
+// All sizes are percent of the quota.
+
+const isWarning = hasMessage('a database is nearly full, and a run would not help');
+const ALWAYS_DEFRAGMENT = { DEFRAG_MIN_FRAGMENTATION: '0', DEFRAG_MIN_DB_SIZE: '0' };
+
+/** Checks once, and notes the effect in the test's output. */
+async function check(t: TestContext, steady: SteadyCluster, extra = {}) {
+  const result = await steady.start('guard', extra);
+  t.diagnostic(`${result.before.toFixed(1)} to ${result.after.toFixed(1)}, ${result.pauses} pauses`);
+  assert.equal(result.code, 0, result.stdout);
+  return result;
+}
+
+/** Checks every ten minutes, while 4 is rewritten in five. @returns the pauses of each check */
+async function checkRepeatedly(t: TestContext, steady: SteadyCluster, count: number): Promise<number[]> {
+  const pauses: number[] = [];
+  while (pauses.length < count) {
+    await steady.passIntervals(2, 4);
+    const result = await check(t, steady);
+    assert.equal(result.lines.some(isWarning), result.pauses === 0, result.stdout);
+    pauses.push(result.pauses);
+  }
+  return pauses;
+}
+
+/** A cluster whose members the night's run has defragmented. */
+async function startDefragmented(live: number): Promise<SteadyCluster> {
+  const steady = await startSteadyCluster({ live });
+  await steady.passIntervals(2, 1);
+  assert.equal((await steady.start('run', ALWAYS_DEFRAGMENT)).pauses, 3);
+  return steady;
+}
+
+describe('a steady file', () => {
+  for (const [file, live] of [
+    [93, 85],
+    [85, 77],
+  ] as const)
+    test(`at ${file}, the guard defragments once, and then warns`, async (t) => {
+      await using steady = await startSteadyCluster({ live });
+      await steady.passIntervals(2, 4);
+      assert.deepEqual(await checkRepeatedly(t, steady, 6), [3, 0, 0, 0, 0, 0]);
+      assert.ok(Math.abs((await steady.readUsage()) - file) < 1.5);
+    });
+
+  test("after the night's run, the guard warns on every node, until a day has passed", async (t) => {
+    await using steady = await startDefragmented(84);
+    assert.deepEqual(await checkRepeatedly(t, steady, 4), [0, 0, 0, 0]);
+
+    for (const extra of [
+      { BACKUP_STORE: `${steady.cluster.folder}/other-node` },
+      { BACKUP_ENABLED: 'false', BACKUP_SKIP_CONFIRMED: 'true', CLUSTER_NAME: 'no-backups' },
+    ]) {
+      const { pauses, messages } = await check(t, steady, extra);
+      assert.equal(pauses, 0);
+      assertMentions(messages[0]?.text, 'the guard starts no run', '24 hours', 'quota-nearly-full');
+    }
+    assert.equal((await check(t, steady, await shiftClock(1))).pauses, 3);
+
+    await steady.passIntervals(2, 4);
+    assert.equal((await steady.start('run')).pauses, 3, 'a manual run still defragments');
+  });
+});
+
+describe('on the day of a defragmentation, the guard still acts', () => {
+  test('after each write loop has ended', async (t) => {
+    await using steady = await startDefragmented(54);
+    for (let loop = 0; loop < 2; loop += 1) {
+      await steady.write(36);
+      await steady.passIntervals(2, 0);
+      const { before, after } = await check(t, steady);
+      assert.ok(before > 85 && after < 60);
+    }
+  });
+
+  test('after a third of the objects is deleted, and at NOSPACE', async (t) => {
+    await using steady = await startDefragmented(85);
+    await steady.passIntervals(2, 4);
+    await deleteAll(steady.cluster, '/registry/configmaps/0/');
+    await steady.passIntervals(2, 4);
+    assert.ok((await check(t, steady)).after < 65);
+
+    await fillUntilFull(steady.cluster, { prefix: '/flood/', keys: 1, valueBytes: 50_000, overwrites: 10 });
+    assert.equal((await check(t, steady)).pauses, 3);
+    assert.equal(await steady.cluster.etcdctl('alarm', 'list'), '');
+  });
+
+  for (const fails of [false, true])
+    test(`at every check that finds history, ${fails ? "if kube-apiserver's compactions fail" : 'without kube-apiserver'}`, async (t) => {
+      await using steady = await startDefragmented(80);
+      if (!fails) await steady.cluster.etcdctl('del', 'compact_rev_key');
+      for (let count = 0; count < 3; count += 1) {
+        for (let interval = 0; interval < 2; interval += 1) {
+          await steady.write(3);
+          if (fails) await steady.compact({ fails });
+        }
+        assert.equal((await check(t, steady, { COMPACTION_RETENTION: '100' })).pauses, 3);
+      }
+    });
+});
+
+describe('if large values do not fit into scattered free pages, the guard acts before NOSPACE', () => {
+  /** The file is at about 90, and a run frees about 12. */
+  async function startScattered(): Promise<SteadyCluster> {
+    const steady = await startDefragmented(88);
+    for (const group of ['0/10', '0/12', '0/14', '0/16', '0/18', '0/3', '0/5'])
+      await deleteAll(steady.cluster, `/registry/configmaps/${group}`);
+    await steady.passIntervals(2, 0);
+    return steady;
+  }
+  let count = 0;
+  const addLargeValues = (steady: SteadyCluster) =>
+    fill(steady.cluster, { prefix: `/large/${(count += 1)}/`, keys: 2, valueBytes: 330_000 });
+
+  test('in single checks', async (t) => {
+    await using steady = await startScattered();
+    do await addLargeValues(steady);
+    while ((await check(t, steady)).pauses === 0);
+    assert.equal(await steady.cluster.etcdctl('alarm', 'list'), '');
+  });
+
+  test('with --every, although its next assessment is minutes away', async (t) => {
+    await using steady = await startScattered();
+    await addLargeValues(steady);
+    const env = { ...steady.env, GUARD_MIN_PAUSE: '30m' };
+    await using loop = await startJob(env, { args: ['guard', '--every', '200ms'] });
+    await loop.waitForLine((line) => isWarning(line) || line.msg === 'starting a run');
+    while (!loop.lines.some(hasMessage('starting a run'))) {
+      await addLargeValues(steady);
+      // The rate of growth: an assessment takes a few seconds.
+      await loop.waitForLine(hasMessage('starting a run'), 8000).catch(() => undefined);
+    }
+    const report = await loop.waitForLine(hasMessage('report'), 60_000);
+    t.diagnostic(String(loop.lines.find(hasMessage('starting a run'))?.reason));
+    assert.equal(Object(report.steps).disarm.status, 'skipped');
+    assert.ok((await steady.readUsage()) < 90);
+  });
+});
