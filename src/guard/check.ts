@@ -236,7 +236,7 @@ async function toOutcome(kind: CheckResult['kind'], report: Report, config: Conf
   // The checks that follow find the same problem.
   const isStillFull = isAtNoSpace && exitCode === EXIT.partial && report.steps.disarm.status !== 'done';
   const lost = suspectedLosses.flatMap(({ backup, reason }) => (reason === undefined ? [] : backup));
-  const staysNearlyFull = codes.filter((code) => code === 'quota-nearly-full');
+  const staysNearlyFull = report.warningCodes.filter((code) => code === 'quota-nearly-full');
   const key =
     isStillFull && lost.length === 0
       ? 'still-full'
@@ -244,14 +244,10 @@ async function toOutcome(kind: CheckResult['kind'], report: Report, config: Conf
   const why = isAtNoSpace ? 'etcd was full (NOSPACE)' : 'etcd was nearly full';
   const message = `${why}, so the guard started a rescue. ${summary}`;
   const findCause = `See whether live data or history has filled it with ${formatUsageCommand(config)}.`;
-  // The summary has only the first sentence of that warning.
-  const warning = isAtNoSpace ? undefined : report.warnings[report.warningCodes.indexOf('quota-nearly-full')];
-  const { splitAdvice } = await import('../run/summary.ts');
-  const [, advice = findCause] = splitAdvice(warning ?? '');
   return {
     kind,
     exitCode,
-    notice: { key, summary: message, nextStep: nextStep ?? advice, codes, report: short },
+    notice: { key, summary: message, nextStep: nextStep ?? findCause, codes, report: short },
   };
 }
 

@@ -10,6 +10,19 @@ import {
   formatUsageCommand,
   TARGET_USAGE,
 } from './plan/quota.ts';
+import type { Report } from './report.ts';
+import type { RunState } from './state.ts';
+import { splitAdvice } from './summary.ts';
+
+/** Whether an error has kept the run from freeing space. */
+const isUnfinished = (error: unknown, { compact, defragment, disarm }: RunState['steps']): boolean =>
+  error !== undefined || [compact, defragment, disarm].some(isStopped);
+
+/** The advice of the warning `quota-nearly-full`; undefined if there is none, or if the run's error must be fixed first. */
+export function findNearlyFullAdvice({ error, steps, warnings, warningCodes }: Report): string | undefined {
+  const warning = warnings[warningCodes.indexOf('quota-nearly-full')];
+  return warning === undefined || isUnfinished(error, steps) ? undefined : splitAdvice(warning)[1];
+}
 
 /** Warns of a file that stays nearly full, unless a step has done so. Call this after the final sizes were recorded. */
 export function warnIfStillFull(config: Config, { isRescue, recorder }: RunContext): void {
@@ -22,8 +35,7 @@ export function warnIfStillFull(config: Config, { isRescue, recorder }: RunConte
   // A rescue can succeed and still free too little.
   const isAboveGuard = isRescue && steps.disarm?.status === 'skipped' && (fullest?.usage ?? 0) >= quotaUsage;
   if (fullest === undefined || (fullest.usage < TARGET_USAGE && !isAboveGuard)) return;
-  const isUnfinished = ended !== undefined || [steps.compact, steps.defragment, steps.disarm].some(isStopped);
-  const advice = isUnfinished
+  const advice = isUnfinished(ended, steps)
     ? ["Follow the advice of this run's error first"]
     : [
         `See what uses the space with ${formatUsageCommand(config)}`,

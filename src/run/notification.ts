@@ -6,6 +6,7 @@ import type { ClusterStatus } from '../etcd/types.ts';
 import type { Notification } from '../sinks/notify.ts';
 import { openRegular } from '../util/bounded.ts';
 import { stringifyJson } from '../util/format.ts';
+import { findNearlyFullAdvice } from './nearly-full.ts';
 import { filterAlarms } from './plan/health.ts';
 import type { Report } from './report.ts';
 import { findCause, splitAdvice } from './summary.ts';
@@ -22,21 +23,28 @@ export function toNotification(report: Report, command: string, clusterStatus?: 
   // The backup succeeds, but it may be the only job that sees the outage before the next run.
   const isFull =
     command === 'backup' && clusterStatus !== undefined && filterAlarms(clusterStatus, 'NOSPACE').length > 0;
-  const nextSteps = [findNextStep(report) ?? (isFull ? AT_NOSPACE : undefined), loss && splitAdvice(loss)[1]];
+  const isNearlyFull = report.warningCodes.includes('quota-nearly-full');
+  const nextSteps = [
+    findNextStep(report) ?? (isFull ? AT_NOSPACE : undefined),
+    loss && splitAdvice(loss)[1],
+    findNearlyFullAdvice(report),
+  ];
   return {
     command,
     cluster,
     summary,
-    nextStep: nextSteps.filter((step) => step !== undefined).join(' ') || undefined,
+    nextStep: joinSentences(nextSteps.filter((step) => step !== undefined)) || undefined,
     codes: [
       ...(report.errorCode ? [report.errorCode] : []),
       ...(isFull ? ['etcd-nospace' as const] : []),
       ...report.problemCodes,
+      ...(isNearlyFull && loss === undefined ? ['quota-nearly-full' as const] : []),
       ...report.warningCodes,
     ],
     // If a run finds another one in progress, that one reports. But a skipped backup is missing.
     isProblem:
       isFull ||
+      isNearlyFull ||
       loss !== undefined ||
       (exitCode !== EXIT.ok && (exitCode !== EXIT.locked || command === 'backup')) ||
       report.errorCode === 'lock-stuck' ||
@@ -44,6 +52,10 @@ export function toNotification(report: Report, command: string, clusterStatus?: 
     report: JSON.parse(formatTerminationMessage(report)),
   };
 }
+
+/** The last one gets no period, because it can end with a command. */
+const joinSentences = (sentences: readonly string[]): string =>
+  sentences.map((one, index) => (index < sentences.length - 1 ? one.replace(/\.?$/, '.') : one)).join(' ');
 
 function findNextStep(report: Report): string | undefined {
   const { errorCode, copy } = report;

@@ -49,7 +49,7 @@ export function notify(
   });
 }
 
-/** Together they stay below Discord's limit of 2,000 characters. */
+/** Together they stay below Discord's limit of 2,000 characters. The next step also gets what the summary leaves. */
 const MAX_SUMMARY = 1150;
 const MAX_NEXT_STEP = 500;
 const MAX_CLUSTER = 150;
@@ -63,10 +63,12 @@ const SUPPRESS_EMBEDS = 4;
 function buildPayload(notification: Notification, service: ChatService | undefined): object {
   const { command, cluster, summary, nextStep, codes = [], report } = notification;
   const where = cluster === undefined ? '' : ` on ${toPlainText(cluster, MAX_CLUSTER)}`;
+  const plainSummary = toPlainText(summary, MAX_SUMMARY);
+  const maxNextStep = MAX_NEXT_STEP + MAX_SUMMARY - plainSummary.length;
   const lines = [
     `etcd-upkeep ${command}${where}`,
-    toPlainText(summary, MAX_SUMMARY),
-    ...(nextStep === undefined ? [] : [`Next step: ${toPlainText(nextStep, MAX_NEXT_STEP)}`]),
+    plainSummary,
+    ...(nextStep === undefined ? [] : [`Next step: ${toPlainText(nextStep, maxNextStep)}`]),
     ...(codes.length === 0 ? [] : [`Code: ${formatCodes(codes)} (etcd-upkeep help ${codes[0]})`]),
   ];
   const text = lines.join('\n');
