@@ -42,8 +42,8 @@ async function startDefragmented(live: number): Promise<SteadyCluster> {
 
 describe('a steady file', () => {
   for (const [file, live] of [
-    [93, 85],
-    [85, 77],
+    [93, 83.5],
+    [85, 75.5],
   ] as const)
     test(`at ${file}, the guard defragments once, and then warns`, async (t) => {
       await using steady = await startSteadyCluster({ live });
@@ -53,7 +53,7 @@ describe('a steady file', () => {
     });
 
   test("after the night's run, the guard warns on every node, until a day has passed", async (t) => {
-    await using steady = await startDefragmented(84);
+    await using steady = await startDefragmented(82.5);
     assert.deepEqual(await checkRepeatedly(t, steady, 4), [0, 0, 0, 0]);
 
     for (const extra of [
