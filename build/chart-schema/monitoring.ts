@@ -66,6 +66,7 @@ const alerts = object({
   EtcdUpkeepRunFailed: alert,
   EtcdUpkeepRunPartial: alert,
   EtcdUpkeepDataLoss: alert,
+  EtcdUpkeepNearlyFull: alert,
   EtcdUpkeepBackupShrank: alert,
   EtcdUpkeepRunSlow: alert,
   EtcdUpkeepCopyFailed: alert,

@@ -71,6 +71,35 @@
         description: >-
           Most lasting keys or applications are gone, or the history went backwards. The last backup from before is held. etcd-upkeep list names
           it, and the diff command that shows what is gone. Restore or recover what you need, then release the backup.
+    {{- $size := printf "etcd_upkeep_member_db_size_bytes%s" $selector }}
+    {{- $sizeAfter := printf "etcd_upkeep_member_db_size_bytes%s" (include "etcd-upkeep.addMatcher" (dict "selector" $selector "matcher" "when=\"after\"")) }}
+    {{- $measured := include "etcd-upkeep.sizesTimestamp" $selector }}
+    {{- $warned := printf "etcd_upkeep_guard_warning_timestamp_seconds%s" $selector }}
+    - alert: EtcdUpkeepNearlyFull
+      # The guard's newest warning counts until the guard stops repeating it, or a later run measures the files.
+      expr: |-
+        max by (cluster) (
+          etcd_upkeep_guard_quota_usage_ratio{{ $selector }}
+          and ignoring (member)
+          {{ $warned }} == on (cluster) group_left () max by (cluster) ({{ $warned }})
+          and ignoring (member)
+          time() - {{ $warned }} < {{ max 50 (include "etcd-upkeep.noCheckMinutes" .) }} * 60
+          unless ignoring (member)
+          {{ $warned }} < on (cluster) group_left () max by (cluster) ({{ $measured }})
+        ) >= 0.9
+        or
+        max by (cluster) (
+          ({{ $sizeAfter }} or ignoring (when) {{ $size }})
+            / ignoring (when) etcd_upkeep_member_quota_bytes{{ $selector }}
+          and ignoring (member)
+          ({{ $measured }}) == on (cluster) group_left () max by (cluster) ({{ $measured }})
+        ) >= 0.9
+      annotations:
+        summary: >-
+          A database file of {{ $cluster }} uses {{ "{{ $value | humanizePercentage }}" }} of its quota
+        description: >-
+          At 100%, etcd rejects all writes. Start a run manually. If it warns with quota-nearly-full, follow the advice in that
+          warning before you delete anything, and start another run.
     - alert: EtcdUpkeepBackupShrank
       # A new backup is compared with the smallest file of the previous run, which was the newest five minutes earlier.
       # So a run's defragmentation does not look like data loss. max_over_time keeps the result for a day.
@@ -290,6 +319,15 @@ and{{ with .matching }} {{ . }}{{ end }}
 {{ $timestamp }}{{ .selector }}
   == on (cluster) group_left ()
 max by (cluster) ({{ $timestamp }}{{ .selector }})
+{{- end }}
+
+{{/*
+When each node's run measured the database sizes. A run that could not inspect etcd keeps its node's old sizes, which are at least as
+new as the last success. Argument: the selector.
+*/}}
+{{- define "etcd-upkeep.sizesTimestamp" -}}
+{{- $inspected := include "etcd-upkeep.addMatcher" (dict "selector" . "matcher" "step=\"inspect\",status=\"done\"") -}}
+etcd_upkeep_last_run_timestamp_seconds{{ . }} unless ignoring (step, status) etcd_upkeep_step_status{{ $inspected }} == 0 or etcd_upkeep_last_success_timestamp_seconds{{ . }}
 {{- end }}
 
 {{/*

@@ -294,6 +294,12 @@ prometheusRule:
       for: ""
       labels: {}
       annotations: {}
+    EtcdUpkeepNearlyFull:
+      enabled: true
+      severity: critical
+      for: 15m
+      labels: {}
+      annotations: {}
     EtcdUpkeepBackupShrank:
       enabled: true
       severity: warning

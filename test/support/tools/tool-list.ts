@@ -230,6 +230,12 @@ export const PUSHGATEWAY: Tool = {
   debian: 'prometheus-pushgateway',
 };
 
+export const NODE_EXPORTER: Tool = {
+  ...PUSHGATEWAY,
+  name: 'prometheus-node-exporter',
+  debian: 'prometheus-node-exporter',
+};
+
 export function defineAge(name: 'age' | 'age-keygen'): Tool {
   const stamps = ['main.Version'];
   return { name, version: '1.4', versionArgs: ['--version'], package: `filippo.io/age/cmd/${name}`, stamps };

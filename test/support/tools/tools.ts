@@ -32,6 +32,7 @@ import {
   defineKubernetes,
   MINIO,
   MINIO_CLIENT,
+  NODE_EXPORTER,
   PROMETHEUS,
   PROMTOOL,
   PUSHGATEWAY,
@@ -137,6 +138,10 @@ export function prometheus(): Promise<string> {
 
 export function promtool(): Promise<string> {
   return findTool(PROMTOOL);
+}
+
+export function nodeExporter(): Promise<string> {
+  return findTool(NODE_EXPORTER);
 }
 
 export function pushgateway(): Promise<string> {
