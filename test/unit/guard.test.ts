@@ -270,24 +270,24 @@ test('a loop assesses at least every five minutes, and once more each time that 
   }
 });
 
-describe('a loop that holds back for more gain', () => {
-  /** Checks every 30 s for four minutes. @returns the usages at which it assesses, until it starts a run */
-  function watch(t: TestContext, getSizes: (check: number) => [usage: number, gainMib: number]) {
-    let now = 0;
-    t.mock.method(performance, 'now', () => now);
-    const backoff = new Backoff();
-    const assessed: number[] = [];
-    for (let check = 0; check < 8; check += 1, now += 30_000) {
-      const [usage, mib] = getSizes(check);
-      if (!backoff.mayAssess(usage, loadPolicy())) continue;
-      assessed.push(Math.round(100 * usage));
-      const { kind, reassessUsage } = rescue(steady(usage), mib);
-      if (kind === 'run') return { assessed, ran: true };
-      backoff.record({ kind: 'assessed', exitCode: 0, usage, reassessUsage }, HOUR);
-    }
-    return { assessed, ran: false };
+/** Checks every 30 s for four minutes. @returns the usages at which it assesses, until it starts a run */
+function watch(t: TestContext, getSizes: (check: number) => [usage: number, gainMib: number]) {
+  let now = 0;
+  t.mock.method(performance, 'now', () => now);
+  const backoff = new Backoff();
+  const assessed: number[] = [];
+  for (let check = 0; check < 8; check += 1, now += 30_000) {
+    const [usage, mib] = getSizes(check);
+    if (!backoff.mayAssess(usage, loadPolicy())) continue;
+    assessed.push(Math.round(100 * usage));
+    const { kind, reassessUsage } = rescue(steady(usage), mib);
+    if (kind === 'run') return { assessed, ran: true };
+    backoff.record({ kind: 'assessed', exitCode: 0, usage, reassessUsage }, HOUR);
   }
+  return { assessed, ran: false };
+}
 
+describe('a loop that holds back for more gain', () => {
   test('assesses a steady file no more often', (t) =>
     assert.deepEqual(
       watch(t, () => [0.93, 40]),

@@ -108,15 +108,16 @@ describe('on the day of a defragmentation, the guard still acts', () => {
     });
 });
 
+/** The file is at about 90, and a run frees about 12. */
+async function startScattered(): Promise<SteadyCluster> {
+  const steady = await startDefragmented(88);
+  for (const group of ['0/10', '0/12', '0/14', '0/16', '0/18', '0/3', '0/5'])
+    await deleteAll(steady.cluster, `/registry/configmaps/${group}`);
+  await steady.passIntervals(2, 0);
+  return steady;
+}
+
 describe('if large values do not fit into scattered free pages, the guard acts before NOSPACE', () => {
-  /** The file is at about 90, and a run frees about 12. */
-  async function startScattered(): Promise<SteadyCluster> {
-    const steady = await startDefragmented(88);
-    for (const group of ['0/10', '0/12', '0/14', '0/16', '0/18', '0/3', '0/5'])
-      await deleteAll(steady.cluster, `/registry/configmaps/${group}`);
-    await steady.passIntervals(2, 0);
-    return steady;
-  }
   let count = 0;
   const addLargeValues = (steady: SteadyCluster) =>
     fill(steady.cluster, { prefix: `/large/${(count += 1)}/`, keys: 2, valueBytes: 330_000 });

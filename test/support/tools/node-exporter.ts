@@ -12,6 +12,9 @@ export async function startNodeExporter(directory: string): Promise<AsyncDisposa
     `--collector.textfile.directory=${directory}`,
     `--web.listen-address=${address}`,
   ];
-  const command = [await nodeExporter(), ...flags] as const;
-  return { ...(await startServerProcess('node-exporter', command, { url, readyPath: '/metrics' })), url };
+  const server = await startServerProcess('node-exporter', [await nodeExporter(), ...flags], {
+    url,
+    readyPath: '/metrics',
+  });
+  return { ...server, url };
 }
