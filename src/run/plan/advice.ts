@@ -2,7 +2,7 @@ import { getTotalBytes, isMostlyLeases, LEASES_ADVICE, type Usage } from '../../
 import type { Code } from '../../codes.ts';
 import type { Config } from '../../config/config.ts';
 import type { ClusterStatus } from '../../etcd/types.ts';
-import { formatMebibytes, pluralize } from '../../util/format.ts';
+import { formatMebibytes, formatPercent, pluralize } from '../../util/format.ts';
 import { explainLaterShortening, getKubeApiserverWindow } from './compact.ts';
 import type { Policy } from './decision.ts';
 import { filterAlarms } from './health.ts';
@@ -117,17 +117,19 @@ export function adviseOnFullMember(
   const mayGrow = outcome?.code === 'quota-nearly-full';
   const isUnmeasured = mayGrow && !config.backup.checkStructure;
   const keepsHistory = adviseOnKeptHistory(cluster, config) !== undefined;
+  // For a file below the target, an excess of 0 would make even a little kept history look like the cause.
+  const bytesToFree = excess || Infinity;
   return [
     isUnmeasured && !keepsHistory
       ? `Start a run with BACKUP_CHECK_STRUCTURE=true, which measures whether a defragmentation helps. If it does not, delete objects, or ${adviseOnQuota(config)}`
-      : (explainFullFile(full) ?? adviseOnSpace(cluster, config, usage, excess || Infinity)),
+      : (explainFullFile(full) ?? adviseOnSpace(cluster, config, usage, bytesToFree)),
     isUnmeasured && keepsHistory
       ? 'Also set BACKUP_CHECK_STRUCTURE=true: without it, that run can grow the file beyond its quota'
       : undefined,
     explainDisabledDefrag(cluster, config)?.remedy,
     mayGrow ? NO_DEFRAG : undefined,
     excess > 0
-      ? `The file has to shrink by ${formatMebibytes(excess)}, to below 90 % of the quota`
+      ? `The file has to shrink by ${formatMebibytes(excess)}, to below ${formatPercent(TARGET_USAGE)} of the quota`
       : undefined,
   ]
     .filter((sentence) => sentence !== undefined)

@@ -93,13 +93,13 @@ const isAtNoSpace = ({ alarms = [] }: Sizing): boolean => alarms.some(({ type })
 
 /**
  * Whether a member is worth defragmenting at its current sizes. Decided for the plan, and again after the compaction.
- * @param measured the size after a defragmentation, if it is known
+ * @param expected the measured or predicted size after a defragmentation, if there is one
  */
 export function decideMember(
   member: Member,
   cluster: Sizing,
   policy: Pick<Policy, 'defrag' | 'quotaBytes'>,
-  measured?: number,
+  expected?: number,
 ): Decision {
   if (member.learner) return skip('step-disabled', 'it is a learner: etcd refuses to defragment it');
   if (member.status === undefined)
@@ -112,31 +112,34 @@ export function decideMember(
   const isFull = isAtNoSpace(cluster);
   // At NOSPACE, a member without room has nothing to lose. Any other must not risk its room.
   const isLastChance = isFull && mayLackRoom(status, quota);
-  const known = isLastChance ? undefined : measured;
-  const expected = isFull && !isLastChance ? (known ?? computeWorstSize([member])) : known;
-  const gain = computeGain(status, expected);
+  const trustedSize = isLastChance ? undefined : expected;
+  // Without a size, a member that has room at NOSPACE assumes the worst.
+  const cautiousSize = isFull && !isLastChance ? (trustedSize ?? computeWorstSize([member])) : trustedSize;
+  const gain = computeGain(status, cautiousSize);
   const rules = [
     applyFragmentationRule(status.dbSize, computeGain(status), policy.defrag),
     applyQuotaRule(status.dbSize, gain, quota, policy.defrag),
     ...(isFull ? applyNoSpaceRule(status, gain, quota) : []),
   ];
   const reached = rules.find((rule) => rule.reached);
-  if (expected !== undefined && isVetoedByGrowth(status, quota, expected, reached, policy.defrag))
+  if (cautiousSize !== undefined && isVetoedByGrowth(status, quota, cautiousSize, reached, policy.defrag))
     return skip(
       reachesUsage(status.dbSize, quota, NEARLY_FULL_USAGE) ? 'quota-nearly-full' : 'step-not-needed',
-      `a defragmentation ${known === undefined ? 'could' : 'would'} ${describeGrowth(status, quota, expected)}`,
+      `a defragmentation ${trustedSize === undefined ? 'could' : 'would'} ${describeGrowth(status, quota, cautiousSize)}`,
     );
   if (!reached) {
     const result =
-      known === undefined ? [] : [`the file would have about ${formatMebibytes(known)} afterwards`];
+      trustedSize === undefined
+        ? []
+        : [`the file would have about ${formatMebibytes(trustedSize)} afterwards`];
     return skip(
       'step-not-needed',
       `not needed: ${[...rules.flatMap(({ text }) => text ?? []), ...result].join('; ')}`,
     );
   }
-  const full = findDiskProblem(member, cluster, known);
+  const full = findDiskProblem(member, cluster, trustedSize);
   if (full !== undefined) return refuse(cluster.isDiskUnknown ? 'etcd-disk-unknown' : 'etcd-disk-full', full);
-  return proceed(`${reached.text}, ${formatMebibytes(computeGain(status, known))} can be reclaimed`);
+  return proceed(`${reached.text}, ${formatMebibytes(computeGain(status, trustedSize))} can be reclaimed`);
 }
 
 const mayLackRoom = ({ dbSize }: MemberStatus, quota: Quota): boolean =>
@@ -168,11 +171,11 @@ export function listUndecided(cluster: ClusterStatus, policy: Policy): Member[] 
 export function decideMembers(
   cluster: ClusterStatus,
   policy: Policy,
-  measured?: number,
+  expected?: number,
 ): { member: Member; decision: Decision }[] {
   const decided = cluster.members.map((member) => ({
     member,
-    decision: decideMember(member, cluster, policy, measured),
+    decision: decideMember(member, cluster, policy, expected),
   }));
   const wanted = decided.filter(({ decision }) => decision.do).map(({ member }) => member);
   const excess = findExpectedExcess(cluster, wanted, policy);

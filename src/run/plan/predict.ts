@@ -1,5 +1,6 @@
 import { listMessages, withCode } from '../../errors.ts';
 import { type ClusterStatus, formatMember, getVoters, type Member } from '../../etcd/types.ts';
+import { formatPercent } from '../../util/format.ts';
 import { hasRoom, mayShrinkWindow } from './compact.ts';
 import { type Decision, type Declined, type Policy, proceed, refuse, skip } from './decision.ts';
 import { decideMembers, listUndecided, NO_THRESHOLD } from './defragment.ts';
@@ -7,7 +8,7 @@ import { computeWorstSize } from './expected-size.ts';
 import { filterAlarms } from './health.ts';
 import { describePause } from './pause.ts';
 import type { Plan } from './plan.ts';
-import { getQuota, isTooFullToDisarm } from './quota.ts';
+import { getQuota, isTooFullToDisarm, MAX_USAGE } from './quota.ts';
 import type { PlannedStep } from './steps.ts';
 
 // The plan says which steps a run may start. Each of them then decides by the sizes at that moment. This file predicts
@@ -135,7 +136,7 @@ function predictDisarm(
   if (full[0] && !isDefragmented)
     return refuse(
       'etcd-still-full',
-      `${formatMember(full[0])} stays above 98 % of its quota, because it would not be defragmented`,
+      `${formatMember(full[0])} stays above ${formatPercent(MAX_USAGE)} of its quota, because it would not be defragmented`,
     );
   return full.some((member) => isTooFull(member, computeWorstSize([member])))
     ? proceedIf(planned.reason)

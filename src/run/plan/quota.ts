@@ -181,7 +181,7 @@ export function decideDisarm(
   const assumed = listMembersWithAssumedQuota(cluster, policy).map(formatMember);
   const except = assumed.length === 0 ? '' : ` (unknown for ${assumed.join(', ')}: set QUOTA_BYTES)`;
   return proceed(
-    `NOSPACE on ${full.join(', ')}, when every voting member is below 98 % of its quota${except}`,
+    `NOSPACE on ${full.join(', ')}, when every voting member is below ${formatPercent(MAX_USAGE)} of its quota${except}`,
   );
 }
 

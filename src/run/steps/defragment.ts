@@ -1,5 +1,7 @@
+import type { Manifest } from '../../backup/manifest.ts';
 import { predictSize, USUAL_MAX_GROWTH } from '../../backup/prediction.ts';
 import type { Code } from '../../codes.ts';
+import type { Config } from '../../config/config.ts';
 import {
   type Diagnostic,
   Failure,
@@ -90,12 +92,20 @@ async function findExpectedSize(run: Run, gate: Gate): Promise<number | undefine
   if (listUndecided(cluster, run.config).length === 0) return undefined;
   const measured = await measureSize(run, cluster, guarantee);
   if (measured !== undefined || guarantee.kind !== 'verified') return measured;
-  const predicted = predictSize(guarantee.manifest, cluster);
-  // The compaction may have packed the pages instead of freeing them. So the prediction falls with the size in use only if that is safe.
+  return predictWithoutMeasurement(guarantee.manifest, cluster, run.config);
+}
+
+/** The compaction may have packed the pages instead of freeing them. So the prediction falls with the size in use only if that is safe. */
+function predictWithoutMeasurement(
+  backup: Manifest,
+  cluster: ClusterStatus,
+  config: Config,
+): number | undefined {
+  const predicted = predictSize(backup, cluster);
   const inUse = Math.max(...getVoters(cluster).map(({ status }) => status?.dbSizeInUse ?? 0));
-  const atBackup = Math.min(guarantee.manifest.database?.afterDefrag ?? 0, USUAL_MAX_GROWTH * inUse);
+  const atBackup = Math.min(backup.database?.afterDefrag ?? 0, USUAL_MAX_GROWTH * inUse);
   const isRisky = getVoters(cluster).some(
-    (one) => one.status && reachesQuota(one.status, getQuota(one, cluster, run.config), atBackup),
+    (one) => one.status && reachesQuota(one.status, getQuota(one, cluster, config), atBackup),
   );
   return isRisky ? Math.max(atBackup, predicted ?? 0) : predicted;
 }
