@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { read } from '../support/docs/pages.ts';
+import { fillFreePages } from '../support/etcd/fill.ts';
 import { startControlPlane } from '../support/kubernetes/control-plane.ts';
 import { GATEWAY, startNetwork } from '../support/kubernetes/network.ts';
 import { apply } from '../support/kubernetes/pods.ts';
@@ -28,6 +29,7 @@ import { readRunbook } from './runbook.ts';
  */
 
 const GUARD = `${RELEASE}-guard`;
+const QUOTA = 140 * MIB;
 const DISK_BYTES = 4096 * MIB;
 
 const stack = new AsyncDisposableStack();
@@ -46,7 +48,7 @@ await run(`cd /etc/kubernetes; mv manifests/etcd.yaml .
   while pgrep -x etcd || { sleep 3; pgrep -x etcd; }; do sleep 1; done
   mv /var/lib/etcd/member /run/; mount -t tmpfs -o size=${DISK_BYTES} tmpfs /var/lib/etcd; mv /run/member /var/lib/etcd/
   mv etcd.yaml manifests/`);
-await setQuota(140 * MIB);
+await setQuota(QUOTA);
 const release = await installFullRelease(stack, plane, GATEWAY);
 await addBallast(plane);
 // The node script takes its settings from the newest container. After the installation guide, that is a dry run.
@@ -77,14 +79,14 @@ async function fillWithHistory(): Promise<void> {
   }, /database space exceeded/);
 }
 
-/** Fills the free pages of a full etcd with small values. Otherwise a defragmentation alone gets below the limit for disarming. */
-async function fillFreePages(nameKey: (index: number) => string): Promise<void> {
-  await plane.etcdctl('defrag');
-  await plane.etcdctl('alarm', 'disarm');
-  await assert.rejects(async () => {
-    for (let index = 0; ; index += 1) await plane.etcdctl('put', nameKey(index), 'x'.repeat(100_000));
-  }, /database space exceeded/);
-}
+/** Tops up a full etcd with small values, until a defragmentation alone does not get below the limit for disarming. */
+const topUp = (nameKey: (suffix: string) => string): Promise<void> =>
+  fillFreePages(plane, QUOTA, (pass) =>
+    assert.rejects(async () => {
+      for (let index = 0; ; index += 1)
+        await plane.etcdctl('put', nameKey(`${pass}-${index}`), 'x'.repeat(100_000));
+    }, /database space exceeded/),
+  );
 
 /** Pastes the command of step 2, with variables in front of it. */
 const repair = (variables = ''): Promise<string> =>
@@ -173,14 +175,14 @@ test('if the release keeps its history when etcd is full, the row for history wo
   await writeBallast(plane, 'replace', Array(20).fill('data-0'));
   await plane.etcdctl('put', 'compact_rev_key', String(header.revision));
   await fillWithHistory();
-  await fillFreePages(() => '/filler/same');
+  await topUp(() => '/filler/same');
   await repair(await expectRow('History takes'));
   await assertWritable();
 });
 
 test('if live data fills etcd, deleting objects works', async () => {
   await assert.rejects(writeBallast(plane, 'create', listNames('more', 60)), /database space exceeded/);
-  await fillFreePages((index) => `/filler/${index}`);
+  await topUp((suffix) => `/filler/${suffix}`);
   await expectRow('Delete what is not needed');
   await plane.etcdctl('del', '--prefix', '/filler/');
   await plane.kubectl('delete', 'events', '--all', '--all-namespaces', '--wait=false');

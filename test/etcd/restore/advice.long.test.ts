@@ -3,6 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { read } from '../../support/docs/pages.ts';
+import { fillFreePages } from '../../support/etcd/fill.ts';
 import {
   assertCommandEnded,
   assertCommandRefused,
@@ -39,8 +40,8 @@ const succeeds = (work: Promise<unknown>) =>
     () => false,
   );
 
-const startRun = (node: FakeNode) =>
-  runCommand(['run'], { ETCDCTL_ENDPOINTS: node.clientUrl, ...buildNodeEnv(node) });
+const startRun = (node: FakeNode, extra = {}) =>
+  runCommand(['run'], { ETCDCTL_ENDPOINTS: node.clientUrl, ...buildNodeEnv(node), ...extra });
 
 test('after a restore, its undo and --from-member, latest works, and the undone backup can be deleted', async () => {
   await using cut = await cutPower({ size: 3 });
@@ -154,12 +155,8 @@ for (const cause of ['history', 'live data'])
     for (const node of cluster.nodes) await node.pause('SIGKILL');
     await restorePaused(first, '--from-member', '--yes');
     await fillNode(first, 16_000, nameKey('after'));
-    if (cause === 'live data') {
-      // Small values fill the free pages too. Otherwise a defragmentation alone ends NOSPACE.
-      await first.etcdctl('defrag');
-      await first.etcdctl('alarm', 'disarm');
-      await fillNode(first, 3000, nameKey('small'));
-    }
+    if (cause === 'live data')
+      await fillFreePages(first, quota, (pass) => fillNode(first, 3000, nameKey(`small-${pass}`)));
     await using joining = await confirmOn(second, '--join', '--accept');
     await resumeWhenStopped(second);
     await joining.expect(/has the alarm NOSPACE.*troubleshooting.md#a-join-waits-at-nospace/);
@@ -171,7 +168,7 @@ for (const cause of ['history', 'live data'])
       await first.endPod('etcd');
       await waitUntil('etcd has restarted', () => succeeds(first.etcdctl('get', KEY)));
     }
-    assertCommandEnded(await startRun(first), 0);
+    assertCommandEnded(await startRun(first, { QUOTA_BYTES: '' }), 0);
     await joining.expectExit(0);
     await restorePaused(third, '--join', '--yes');
     await assertOneCluster(cluster.nodes, 'now');

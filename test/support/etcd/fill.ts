@@ -80,11 +80,17 @@ const MAX_PASSES = 10;
  * commits. So this defragments and tops up until the file stays full.
  * @param topUp writes small transactions, because the quota counts the refused request too
  */
-async function fillFreePages(cluster: Cluster, topUp: (pass: number) => Promise<void>): Promise<void> {
-  const full = FULL_USAGE * (await readQuota(cluster));
+export async function fillFreePages(
+  cluster: Pick<Cluster, 'etcdctl'>,
+  quotaBytes: number,
+  topUp: (pass: number) => Promise<void>,
+): Promise<void> {
   for (let pass = 2; pass <= MAX_PASSES; pass += 1) {
     await cluster.etcdctl('defrag');
-    const isFull = (await cluster.status()).every(({ dbSize }) => dbSize >= full);
+    const members: { Status: { dbSize: number } }[] = JSON.parse(
+      await cluster.etcdctl('endpoint', 'status', '--write-out=json'),
+    );
+    const isFull = members.every(({ Status }) => Status.dbSize >= FULL_USAGE * quotaBytes);
     await cluster.etcdctl('alarm', 'disarm');
     await topUp(pass);
     if (isFull) return;
@@ -95,13 +101,17 @@ async function fillFreePages(cluster: Cluster, topUp: (pass: number) => Promise<
 /** Raises NOSPACE with live data, so that only a deletion or a higher quota ends it. */
 export async function fillWithLiveData(cluster: Cluster, prefix = DEFAULT_PREFIX): Promise<void> {
   await fillWithNewKeys(cluster, `${prefix}1-`);
-  await fillFreePages(cluster, (pass) => fillWithNewKeys(cluster, `${prefix}${pass}-`, 4, 4000));
+  await fillFreePages(cluster, await readQuota(cluster), (pass) =>
+    fillWithNewKeys(cluster, `${prefix}${pass}-`, 4, 4000),
+  );
 }
 
 /** Raises NOSPACE with the history of one key, so that only a compaction or a higher quota ends it. */
 export async function fillWithHistory(cluster: Cluster, valueBytes = 65_536): Promise<void> {
   await fillUntilFull(cluster, { keys: 1, valueBytes, overwrites: 600 });
-  await fillFreePages(cluster, () => fillUntilFull(cluster, { keys: 1, valueBytes: 16_384, overwrites: 10 }));
+  await fillFreePages(cluster, await readQuota(cluster), () =>
+    fillUntilFull(cluster, { keys: 1, valueBytes: 16_384, overwrites: 10 }),
+  );
 }
 
 /** Makes `revisions` revisions by as many puts of small values to `keys` keys. */
