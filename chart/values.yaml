@@ -344,8 +344,8 @@ defrag:
   allowKnownBadVersions: false
 
 guard:
-  # -- Start a run if etcd is nearly full. A second CronJob checks the quota usage. Requires `compaction` or `defrag`, and without
-  # `defrag`, it only warns.
+  # -- Start a run if etcd is nearly full. A second CronJob checks the quota usage. Requires `compaction` or `defrag`. Without
+  # `defrag`, it only warns until NOSPACE. If it can start then, it starts a run, which cuts the history.
   enabled: true
   # -- Cron schedule of the checks. If empty, every ten minutes. As a rough estimate, Kubernetes writes 120 kB to etcd for each
   # check, depending on its version and your values. Compaction removes nearly all of it. Each check mounts the PVC, if there is

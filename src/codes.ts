@@ -77,7 +77,7 @@ export const CODE_GROUPS = {
     'etcd-auth-disabled': ['A password is set, but authentication is not enabled.', 'Remove the password, or run `etcdctl auth enable`.'],
     'etcd-empty': ['etcd or its backup has no keys.', 'Check the endpoints. Snapshots do not include v2 data.'],
     'object-prefix-wrong': ['There are no objects under `OBJECT_PREFIX`.', 'Set `objectPrefix`, for example to `/kubernetes.io/` on OpenShift.'],
-    'analysis-skipped': ['An analysis failed, timed out, or needs over 128 MiB of memory.', 'None. Checksums still verify the backup.'],
+    'analysis-skipped': ['An analysis failed, timed out, or needs over 128 MiB of memory.', 'Checksums still verify the backup. Without [the measurement](configuration.md#the-size-after-a-defragmentation), a file can grow beyond its quota, so check `status`.'],
     'members-not-compared': ["The members' data could not be compared. A run continues, and also compacts and defragments.", "Check the network and the members' disks, and repeat the command. If it repeats, see [If the comparison fails](consistency.md#if-the-comparison-fails)."],
     'defrag-pause-too-long': ['A member would pause, or has paused, for longer than `DEFRAG_MAX_PAUSE`.', 'Raise the limit for a run at a quiet time. See [Limit the pause](pauses.md#limit-the-pause).'],
     'retention-adjusted': ['The compaction keeps more or less history than `COMPACTION_RETENTION`.', 'If the key `etcd-upkeep/timeline` could not be read or written, fix the cause in the message: [a duration](configuration.md#time-based-retention) compacts nothing new without that key. Otherwise none: see [Nearly full databases](configuration.md#nearly-full-databases).'],

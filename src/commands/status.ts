@@ -28,7 +28,7 @@ export const command = defineCommand({
   synopsis: '[-o json]',
   help: `Reads the same variables as a run. Changes neither etcd nor the store.
 A step shows maybe ("conditional": true in JSON) if it depends on how much space
-the compaction frees, or on the file size that the run's backup predicts.`,
+the compaction frees, or on the file size that the run measures.`,
   options: { output: OUTPUT },
   flags: ETCD_FLAGS,
   reportsErrorsOnStdout: true,
