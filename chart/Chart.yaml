@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.5.15
-appVersion: 0.5.15
+version: 0.5.16
+appVersion: 0.5.16
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/etcd-upkeep/etcd-upkeep
@@ -19,27 +19,21 @@ annotations:
   artifacthub.io/prerelease: "false"
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
+    - kind: added
+      description: The critical alert `EtcdUpkeepNearlyFull` fires for a file at 90 % of its quota. It does not need etcd's own metrics.
     - kind: changed
-      description: A run disarms NOSPACE below 98 % of the quota, instead of 90 %. It does not defragment a member that has room if the file would grow.
+      description: If kube-apiserver compacts and the fullest member was defragmented in the last 24 hours, the guard starts a run only if that frees twice the room that is left below the quota.
     - kind: changed
-      description: If the size after a defragmentation can change a decision, a run measures it after the compaction, in one more snapshot. That also works with backups off.
-    - kind: changed
-      description: The guard starts a run if the newest backup predicts a much smaller file, even without free pages.
-    - kind: changed
-      description: Every run that leaves a file at 90 % of its quota warns with `quota-nearly-full`.
+      description: A run that warns with `quota-nearly-full` posts that warning's advice to the chat by default. A rescue at NOSPACE posts it too.
     - kind: fixed
-      description: A run could cause NOSPACE, or skip a useful defragmentation, after its own compaction.
+      description: The guard kept defragmenting a busy etcd whose file had a steady size.
     - kind: fixed
-      description: "`GUARD_EXPENDABLE` deleted too few objects, or objects that a defragmentation made room for."
+      description: The chat said `a run would not help` although a run would, for example with a single member.
     - kind: fixed
-      description: Runs and `check` called a file below 80 % of its quota nearly full.
-    - kind: fixed
-      description: The summary counted a client's writes as growth by a defragmentation.
-    - kind: fixed
-      description: The manual's steps for a full database lacked a minimum for the quota, and warned too late of an unencrypted backup.
+      description: The manual's steps for a nearly full etcd advised a deletion too early, and promised too much of the guard and of a defragmentation.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.15
+      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.16
       platforms:
         - linux/amd64
         - linux/arm64

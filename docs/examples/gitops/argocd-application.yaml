@@ -9,7 +9,7 @@ spec:
   source:
     repoURL: oci://ghcr.io/etcd-upkeep/charts/etcd-upkeep
     path: "."
-    targetRevision: 0.5.15
+    targetRevision: 0.5.16
     helm:
       valuesObject:
         clusterName: production

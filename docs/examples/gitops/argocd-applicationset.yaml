@@ -17,7 +17,7 @@ spec:
       sources:
         - repoURL: oci://ghcr.io/etcd-upkeep/charts/etcd-upkeep
           path: "."
-          targetRevision: 0.5.15
+          targetRevision: 0.5.16
           helm:
             releaseName: etcd-upkeep
             valueFiles:
