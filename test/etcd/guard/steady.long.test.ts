@@ -83,7 +83,7 @@ describe('on the day of a defragmentation, the guard still acts', () => {
   });
 
   test('after a third of the objects is deleted, and at NOSPACE', async (t) => {
-    await using steady = await startDefragmented(85);
+    await using steady = await startDefragmented(81);
     await steady.passIntervals(2, 4);
     await deleteAll(steady.cluster, '/registry/configmaps/0/');
     await steady.passIntervals(2, 4);
