@@ -351,8 +351,8 @@ guard:
   # check, depending on its version and your values. Compaction removes nearly all of it. Each check mounts the PVC, if there is
   # one. If that is slow or costs money, check less often.
   schedule: ""
-  # -- Quota usage that starts a run. A number from 0 to 1, where 0 means always. Defaults to `defrag.quotaUsage`. With 0.5, the
-  # guard compacts and defragments when the file fills 50 % of the quota. It still respects `compaction.retention` and
+  # -- Quota usage that starts a run. A number from 0 to 1, where 0 means any. Defaults to `defrag.quotaUsage`. With 0.5, the
+  # guard can compact and defragment when the file fills 50 % of the quota. It still respects `compaction.retention` and
   # `defrag.maxPause`, until the file reaches `defrag.quotaUsage` or NOSPACE is active.
   quotaUsage: ""
   # -- Usual pause between the guard's runs. The guard can start a run sooner, for example if etcd is almost full. For the

@@ -1,10 +1,16 @@
 import type { Config } from '../config/config.ts';
 import { type Diagnostic, listMessages } from '../errors.ts';
-import { type ClusterStatus, getVoters } from '../etcd/types.ts';
+import { type ClusterStatus, getVoters, RAISE_QUOTA } from '../etcd/types.ts';
 import type { Policy } from '../run/plan/decision.ts';
 import { decideDefragmentation, decideMembers } from '../run/plan/defragment.ts';
 import { filterAlarms, formatMemberById } from '../run/plan/health.ts';
-import { findFullestMember, formatQuotaUsage, type FullestMember, getQuota } from '../run/plan/quota.ts';
+import {
+  findFullestMember,
+  formatQuotaUsage,
+  formatUsageCommand,
+  type FullestMember,
+  getQuota,
+} from '../run/plan/quota.ts';
 import { DAY_MS } from '../util/async.ts';
 import { formatDuration, formatMebibytes, formatPercent } from '../util/format.ts';
 
@@ -127,7 +133,8 @@ export function decideRescue(
     if (bytes >= neededBytes) return { kind: 'run', reason: `${formatQuotaUsage(fullest)}, and ${freed}` };
     // Each byte of growth lowers the needed gain by two, and adds one to the gain if it is history.
     const reassessUsage = fullest.usage + (neededBytes - bytes) / 3 / fullest.quotaBytes;
-    return { kind: 'warn', reason: `${freed}, but ${explainNeededGain(neededBytes)}`, reassessUsage };
+    const reason = `${freed}, but ${explainNeededGain(neededBytes)}`;
+    return { kind: 'warn', reason, nextStep: adviseOnRepeat(policy), reassessUsage };
   }
   if (includesHistory) {
     const tooLittle = `${freed}: less than DEFRAG_MIN_RECLAIM (${formatMebibytes(minBytes)})`;
@@ -148,23 +155,37 @@ export function decideRescue(
  * frees pages every five minutes, and new writes reuse them, so a defragmented file soon has its old size again.
  */
 function computeNeededGain(
-  { compactRevKey: key, compactRevision = -1, pauses = [] }: ClusterStatus,
+  cluster: ClusterStatus,
   { member, status, quotaBytes }: FullestMember,
   now: Date,
 ): number {
-  // kube-apiserver writes its key even if its compactions fail, and the key stays if it stops compacting.
-  const isCompacting =
-    key.kind === 'known' && key.value <= compactRevision && compactRevision <= key.modRevision;
   // The absolute value keeps a clock that was ahead from prolonging the day.
-  const wasDefragmented = pauses.some(
+  const wasDefragmented = cluster.pauses?.some(
     ({ memberId, at }) => memberId === member.id && Math.abs(now.getTime() - Date.parse(at)) < DAY_MS,
   );
-  return isCompacting && wasDefragmented ? 2 * (quotaBytes - status.dbSize) : 0;
+  return wasDefragmented && isCompactionKeepingUp(cluster) ? 2 * (quotaBytes - status.dbSize) : 0;
+}
+
+/** Whether kube-apiserver's compaction works, and removes about as many revisions as clients write. */
+function isCompactionKeepingUp({
+  compactRevKey: key,
+  compactRevision = -1,
+  revision,
+}: ClusterStatus): boolean {
+  // kube-apiserver writes its key even if its compactions fail, and the key stays if it stops compacting.
+  if (key.kind !== 'known' || compactRevision < key.value || compactRevision > key.modRevision) return false;
+  // A burst, with over twice the revisions of the previous interval, can fill the file before the next compaction.
+  return revision - key.modRevision <= 2 * (key.modRevision - key.value);
 }
 
 const explainNeededGain = (bytes: number): string =>
   `the member was defragmented in the last 24 hours, and new writes reuse the pages that kube-apiserver's compaction frees. ` +
   `So another run must free ${formatMebibytes(bytes)}: twice the room that is left below the quota`;
+
+/** After a burst that has ended, a run frees the space for good. */
+const adviseOnRepeat = (policy: Policy): string =>
+  'Before you delete objects, start a run. If the file soon regains its size, ' +
+  `see what uses the space with ${formatUsageCommand(policy)}, or ${RAISE_QUOTA}.`;
 
 /** Why DEFRAG_MAX_PAUSE makes a run useless, by the sizes after its compaction; undefined if it does not. */
 function explainLongPause(
@@ -194,7 +215,7 @@ function explainLongPause(
 
 const adviseOnPause = ({ defrag }: Policy): string =>
   'To shrink the file now, raise DEFRAG_MAX_PAUSE (in the chart, defrag.maxPause, which also applies to scheduled runs). ' +
-  `Otherwise the guard defragments when the file reaches ${formatPercent(defrag.quotaUsage)} of the quota (DEFRAG_QUOTA_USAGE).`;
+  `Otherwise the guard can defragment when the file reaches ${formatPercent(defrag.quotaUsage)} of the quota (DEFRAG_QUOTA_USAGE).`;
 
 const toPauseDecision = (sinceRescueMs: number): RescueDecision => ({
   kind: 'pause',

@@ -144,6 +144,7 @@ function steady(usage: number, { hours = 1, member = 'b', ...changes } = {}): Cl
   return filled(usage, {
     compactRevKey: { kind: 'known', value: 100, modRevision: 200 },
     compactRevision: 100,
+    revision: 300,
     pauses: [{ memberId: toMemberId(member), at, ms: 1000, bytes: 500 * MIB }],
     ...changes,
   });
@@ -165,6 +166,8 @@ test('within a day of a defragmentation under kube-apiserver, a run must free tw
     'another member': [decide({ member: 'a' }), 'run'],
     'a run has compacted up to the key': [decide({ compactRevision: 200 }), 'warn'],
     'kube-apiserver has stopped compacting': [decide({ compactRevision: 201 }), 'run'],
+    'twice the writes of the previous interval': [decide({ revision: 400 }), 'warn'],
+    'a burst': [decide({ revision: 401 }), 'run'],
     'its compactions fail': [decide({ compactRevision: 99 }), 'run'],
     'an unknown compact revision': [decide({ compactRevision: undefined }), 'run'],
     'no kube-apiserver': [decide({ compactRevKey: { kind: 'absent' } }), 'run'],

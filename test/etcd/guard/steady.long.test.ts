@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test, type TestContext } from 'node:test';
 import { deleteAll, fill, fillUntilFull } from '../../support/etcd/fill.ts';
-import { type SteadyCluster, startSteadyCluster } from '../../support/etcd/steady.ts';
+import { raiseQuota } from '../../support/etcd/nearly-full.ts';
+import { QUOTA, type SteadyCluster, startSteadyCluster } from '../../support/etcd/steady.ts';
 import { shiftClock } from '../../support/process/fake-clock.ts';
 import { startJob } from '../../support/process/run-job.ts';
 import { hasMessage } from '../../support/run/log-lines.ts';
@@ -20,12 +21,15 @@ async function check(t: TestContext, steady: SteadyCluster, extra = {}) {
   return result;
 }
 
-/** Checks every ten minutes, while 4 is rewritten in five. @returns the pauses of each check */
+/** Checks about every ten minutes, at the start or the end of an interval in which 4 is rewritten. @returns the pauses of each check */
 async function checkRepeatedly(t: TestContext, steady: SteadyCluster, count: number): Promise<number[]> {
   const pauses: number[] = [];
   while (pauses.length < count) {
-    await steady.passIntervals(2, 4);
+    const isLate = pauses.length % 2 === 1;
+    await steady.passIntervals(isLate ? 1 : 2, 4);
+    if (isLate) await steady.write(4);
     const result = await check(t, steady);
+    if (isLate) await steady.compact();
     assert.equal(result.lines.some(isWarning), result.pauses === 0, result.stdout);
     pauses.push(result.pauses);
   }
@@ -68,10 +72,33 @@ describe('a steady file', () => {
 
     await steady.passIntervals(2, 4);
     assert.equal((await steady.start('run')).pauses, 3, 'a manual run still defragments');
+
+    await steady.passIntervals(2, 4);
+    await raiseQuota(steady.cluster, 1.5, QUOTA);
+    assert.ok((await check(t, steady)).lines.some(hasMessage('no run is needed')));
+  });
+
+  test('after a burst that has ended, the warning advises a run, which frees the space', async (t) => {
+    await using steady = await startDefragmented(74);
+    await steady.write(14);
+    await steady.passIntervals(3, 0);
+    const { pauses, messages } = await check(t, steady);
+    assert.equal(pauses, 0);
+    assertMentions(messages[0]?.text, 'Before you delete objects, start a run');
+    assert.ok((await steady.start('run')).after < 80);
   });
 });
 
 describe('on the day of a defragmentation, the guard still acts', () => {
+  test('during a burst that would reach NOSPACE before the next compaction', async (t) => {
+    await using steady = await startDefragmented(74);
+    await steady.passIntervals(2, 1);
+    await steady.write(14);
+    assert.equal((await check(t, steady)).pauses, 3);
+    await steady.write(12);
+    assert.equal(await steady.cluster.etcdctl('alarm', 'list'), '');
+  });
+
   test('after each write loop has ended', async (t) => {
     await using steady = await startDefragmented(54);
     for (let loop = 0; loop < 2; loop += 1) {

@@ -50,8 +50,8 @@ export const ageUntilFull = (cluster: Cluster, sizes: Sizes, prefix = '/registry
   assert.rejects(fillAged(cluster, { sizes, inUse: 2 * QUOTA, prefix }), /database space exceeded/);
 
 /** Restarts each member with a higher quota. */
-export async function raiseQuota(cluster: Cluster, factor: number): Promise<void> {
-  const extraArgs = [...SCALED_FLAGS, `--quota-backend-bytes=${Math.round(factor * QUOTA)}`];
+export async function raiseQuota(cluster: Cluster, factor: number, quota = QUOTA): Promise<void> {
+  const extraArgs = [...SCALED_FLAGS, `--quota-backend-bytes=${Math.round(factor * quota)}`];
   for (const member of cluster.members) {
     await member.stop();
     await member.start({ extraArgs });
