@@ -179,8 +179,8 @@ function isCompactionKeepingUp({
 }
 
 const explainNeededGain = (bytes: number): string =>
-  `the member was defragmented in the last 24 hours, and new writes reuse the pages that kube-apiserver's compaction frees. ` +
-  `So another run must free ${formatMebibytes(bytes)}: twice the room that is left below the quota`;
+  `a second defragmentation within 24 hours must free ${formatMebibytes(bytes)}, twice the room below the quota, ` +
+  'because new writes reuse free pages anyway';
 
 /** After a burst that has ended, a run frees the space for good. */
 const adviseOnRepeat = (policy: Policy): string =>
