@@ -22,7 +22,7 @@ annotations:
     - kind: added
       description: The critical alert `EtcdUpkeepNearlyFull` fires for a file at 90 % of its quota. It does not need etcd's own metrics.
     - kind: changed
-      description: If kube-apiserver compacts and the fullest member was defragmented in the last 24 hours, the guard starts a run only if that frees twice the room that is left below the quota. A burst of writes suspends this rule.
+      description: If kube-apiserver compacts and the fullest member was defragmented in the last 24 hours, the guard starts a run only if that frees twice the room that is left below the quota. A file that has outgrown its last backup is exempt.
     - kind: changed
       description: A run that warns with `quota-nearly-full` posts that warning's advice to the chat by default. A rescue at NOSPACE posts it too.
     - kind: fixed

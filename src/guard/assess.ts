@@ -144,6 +144,7 @@ const toPastBackup = ({
   rescue,
   revision,
   member,
+  raw,
   database,
   usage,
 }: Manifest): PastBackup => ({
@@ -151,6 +152,7 @@ const toPastBackup = ({
   at: new Date(startedAt),
   revision,
   rescueRevision: rescue && revision,
+  fileBytes: raw.size,
   inUse: database?.inUse,
   sizes: { member, ...(database && { database }) },
   usage,

@@ -1,18 +1,12 @@
 import type { Config } from '../config/config.ts';
 import { type Diagnostic, listMessages } from '../errors.ts';
-import { type ClusterStatus, getVoters, RAISE_QUOTA } from '../etcd/types.ts';
+import { type ClusterStatus, getVoters } from '../etcd/types.ts';
 import type { Policy } from '../run/plan/decision.ts';
 import { decideDefragmentation, decideMembers } from '../run/plan/defragment.ts';
 import { filterAlarms, formatMemberById } from '../run/plan/health.ts';
-import {
-  findFullestMember,
-  formatQuotaUsage,
-  formatUsageCommand,
-  type FullestMember,
-  getQuota,
-} from '../run/plan/quota.ts';
-import { DAY_MS } from '../util/async.ts';
+import { findFullestMember, formatQuotaUsage, type FullestMember, getQuota } from '../run/plan/quota.ts';
 import { formatDuration, formatMebibytes, formatPercent } from '../util/format.ts';
+import { explainSteadyFile, type SteadyFacts } from './steady.ts';
 
 // Decides whether `guard` starts a run. The first decision rests on the probe alone, the second one also on the store.
 
@@ -82,16 +76,16 @@ export interface RescueDecision {
   reason: string;
   /** The remedy, if it does not depend on what fills the database. */
   nextStep?: string;
+  /** The remedy that replaces the advice to delete objects. */
+  fallbackStep?: string;
   /** Whether the reason for a warning is that a run would free less than DEFRAG_MIN_RECLAIM. */
   lacksGain?: boolean;
   /** The usage from which a growing file can turn a warning into a run. */
   reassessUsage?: number;
 }
 
-interface Assessment {
-  fullest: FullestMember;
+interface Assessment extends SteadyFacts {
   estimate: Estimate;
-  now: Date;
   /** The time since the last run that `guard` started; undefined if none is known. */
   sinceRescueMs?: number | undefined;
   /** Whether no client has written since that run. */
@@ -105,8 +99,9 @@ export function decideRescue(
   cluster: ClusterStatus,
   policy: GuardPolicy,
   problems: readonly Diagnostic[],
-  { fullest, estimate, now, sinceRescueMs = Infinity, isUnchanged = false, disabledDefrag }: Assessment,
+  assessment: Assessment,
 ): RescueDecision {
+  const { fullest, estimate, sinceRescueMs = Infinity, isUnchanged = false, disabledDefrag } = assessment;
   const { minPauseMs } = policy.guard;
   if (sinceRescueMs < minPauseMs && fullest.usage < URGENT_USAGE) return toPauseDecision(sinceRescueMs);
   if (disabledDefrag !== undefined && problems.length === 0) return { kind: 'warn', reason: disabledDefrag };
@@ -129,12 +124,9 @@ export function decideRescue(
   const packing = packingGain > 0 ? ", and the last backup's prediction" : '';
   const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis}${packing})`;
   if (bytes >= minBytes) {
-    const neededBytes = computeNeededGain(cluster, fullest, now);
-    if (bytes >= neededBytes) return { kind: 'run', reason: `${formatQuotaUsage(fullest)}, and ${freed}` };
-    // Each byte of growth lowers the needed gain by two, and adds one to the gain if it is history.
-    const reassessUsage = fullest.usage + (neededBytes - bytes) / 3 / fullest.quotaBytes;
-    const reason = `${freed}, but ${explainNeededGain(neededBytes)}`;
-    return { kind: 'warn', reason, nextStep: adviseOnRepeat(policy), reassessUsage };
+    const steady = explainSteadyFile(cluster, policy, assessment, bytes);
+    if (steady !== undefined) return { ...steady, kind: 'warn', reason: `${freed}, but ${steady.reason}` };
+    return { kind: 'run', reason: `${formatQuotaUsage(fullest)}, and ${freed}` };
   }
   if (includesHistory) {
     const tooLittle = `${freed}: less than DEFRAG_MIN_RECLAIM (${formatMebibytes(minBytes)})`;
@@ -149,43 +141,6 @@ export function decideRescue(
     reason: `${formatQuotaUsage(fullest)}, and no backup shows how much of that is history`,
   };
 }
-
-/**
- * The bytes that a run must free to be worth a second pause within a day; 0 if that rule does not apply. kube-apiserver's compaction
- * frees pages every five minutes, and new writes reuse them, so a defragmented file soon has its old size again.
- */
-function computeNeededGain(
-  cluster: ClusterStatus,
-  { member, status, quotaBytes }: FullestMember,
-  now: Date,
-): number {
-  // The absolute value keeps a clock that was ahead from prolonging the day.
-  const wasDefragmented = cluster.pauses?.some(
-    ({ memberId, at }) => memberId === member.id && Math.abs(now.getTime() - Date.parse(at)) < DAY_MS,
-  );
-  return wasDefragmented && isCompactionKeepingUp(cluster) ? 2 * (quotaBytes - status.dbSize) : 0;
-}
-
-/** Whether kube-apiserver's compaction works, and removes about as many revisions as clients write. */
-function isCompactionKeepingUp({
-  compactRevKey: key,
-  compactRevision = -1,
-  revision,
-}: ClusterStatus): boolean {
-  // kube-apiserver writes its key even if its compactions fail, and the key stays if it stops compacting.
-  if (key.kind !== 'known' || compactRevision < key.value || compactRevision > key.modRevision) return false;
-  // A burst, with over twice the revisions of the previous interval, can fill the file before the next compaction.
-  return revision - key.modRevision <= 2 * (key.modRevision - key.value);
-}
-
-const explainNeededGain = (bytes: number): string =>
-  `a second defragmentation within 24 hours must free ${formatMebibytes(bytes)}, twice the room below the quota, ` +
-  'because new writes reuse free pages anyway';
-
-/** After a burst that has ended, a run frees the space for good. */
-const adviseOnRepeat = (policy: Policy): string =>
-  'Before you delete objects, start a run. If the file soon regains its size, ' +
-  `see what uses the space with ${formatUsageCommand(policy)}, or ${RAISE_QUOTA}.`;
 
 /** Why DEFRAG_MAX_PAUSE makes a run useless, by the sizes after its compaction; undefined if it does not. */
 function explainLongPause(

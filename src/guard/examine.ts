@@ -52,6 +52,7 @@ export async function examineMember(examination: Examination): Promise<RescueDec
       fullest,
       estimate: { ...estimate, packingGain },
       now,
+      pastFileBytes: past?.fileBytes,
       sinceRescueMs,
       isUnchanged,
       disabledDefrag,
@@ -93,6 +94,7 @@ export async function examineMember(examination: Examination): Promise<RescueDec
 
   const top = census && (await findTopResource(census, space.liveByGroup, fullest, past, now));
   const cause = findCause(space, top, config);
+  if (decision.fallbackStep !== undefined) cause.nextStep ??= decision.fallbackStep;
   if (decision.nextStep !== undefined)
     cause.nextStep = cause.isWriteLoop ? `${decision.nextStep} ${cause.nextStep}` : decision.nextStep;
   else if (cause.nextStep !== undefined)

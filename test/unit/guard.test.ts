@@ -139,13 +139,13 @@ test('above the threshold, the guard starts a run only if it is safe, useful and
 });
 
 /** kube-apiserver has compacted to revision 100 at revision 200, and a member was defragmented some hours ago. */
-function steady(usage: number, { hours = 1, member = 'b', ...changes } = {}): ClusterStatus {
+function steady(usage: number, { hours = 1, member = 'b', revision = 300, ...changes } = {}): ClusterStatus {
   const at = new Date(NOW.getTime() - hours * HOUR).toISOString();
   return filled(usage, {
     compactRevKey: { kind: 'known', value: 100, modRevision: 200 },
     compactRevision: 100,
-    revision: 300,
-    pauses: [{ memberId: toMemberId(member), at, ms: 1000, bytes: 500 * MIB }],
+    revision,
+    pauses: [{ memberId: toMemberId(member), at, ms: 1000, bytes: 890 * MIB }],
     ...changes,
   });
 }
@@ -166,12 +166,31 @@ test('within a day of a defragmentation under kube-apiserver, a run must free tw
     'another member': [decide({ member: 'a' }), 'run'],
     'a run has compacted up to the key': [decide({ compactRevision: 200 }), 'warn'],
     'kube-apiserver has stopped compacting': [decide({ compactRevision: 201 }), 'run'],
-    'twice the writes of the previous interval': [decide({ revision: 400 }), 'warn'],
-    'a burst': [decide({ revision: 401 }), 'run'],
     'its compactions fail': [decide({ compactRevision: 99 }), 'run'],
     'an unknown compact revision': [decide({ compactRevision: undefined }), 'run'],
     'no kube-apiserver': [decide({ compactRevKey: { kind: 'absent' } }), 'run'],
   });
+});
+
+test('the 24-hour rule does not apply to a file that has outgrown its backup or, without one, during a burst', () => {
+  const rows: [backupMib: number | undefined, revision: number, kind: string][] = [
+    [930, 300, 'warn'],
+    [911, 300, 'warn'],
+    [909, 300, 'run'],
+    [930, 1000, 'warn'], // a periodic load
+    [800, 300, 'warn'], // another node's outdated backup
+    [800, 401, 'run'],
+    [undefined, 400, 'warn'],
+    [undefined, 401, 'run'],
+  ];
+  for (const [mib, revision, kind] of rows) {
+    const facts = { pastFileBytes: mib && mib * MIB };
+    assert.equal(
+      rescue(steady(0.93, { revision }), 40, facts).kind,
+      kind,
+      `${mib} MiB, revision ${revision}`,
+    );
+  }
 });
 
 test('a warning says that the gain is missing only if that is its reason', () => {
@@ -299,14 +318,14 @@ describe('a loop that holds back for more gain', () => {
 
   test('starts a run at the first check at which growing history is enough', (t) =>
     assert.deepEqual(
-      watch(t, (check) => [0.91 + check / 100, 40 + 10 * check]),
-      { assessed: [91, 96], ran: true },
+      watch(t, (check) => [0.91 + 0.0101 * check, 40 + 10 * check]),
+      { assessed: [91, 93, 95, 96], ran: true },
     ));
 
   test('starts a run at the first check at which unused free pages are enough', (t) =>
     assert.deepEqual(
-      watch(t, (check) => [0.91 + check / 100, 70]),
-      { assessed: [91, 95, 96, 97], ran: true },
+      watch(t, (check) => [0.91 + 0.0101 * check, 70]),
+      { assessed: [91, 93, 95, 96, 97], ran: true },
     ));
 });
 

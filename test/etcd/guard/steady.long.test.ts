@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test, type TestContext } from 'node:test';
+import { STOP_WRITER } from '../../../src/guard/cause.ts';
 import { deleteAll, fill, fillUntilFull } from '../../support/etcd/fill.ts';
 import { raiseQuota } from '../../support/etcd/nearly-full.ts';
 import { QUOTA, type SteadyCluster, startSteadyCluster } from '../../support/etcd/steady.ts';
@@ -37,9 +38,9 @@ async function checkRepeatedly(t: TestContext, steady: SteadyCluster, count: num
 }
 
 /** A cluster whose members the night's run has defragmented. */
-async function startDefragmented(live: number): Promise<SteadyCluster> {
+async function startDefragmented(live: number, interval = 1): Promise<SteadyCluster> {
   const steady = await startSteadyCluster({ live });
-  await steady.passIntervals(2, 1);
+  await steady.passIntervals(4, interval);
   assert.equal((await steady.start('run', ALWAYS_DEFRAGMENT)).pauses, 3);
   return steady;
 }
@@ -51,13 +52,13 @@ describe('a steady file', () => {
   ] as const)
     test(`at ${file}, the guard defragments once, and then warns`, async (t) => {
       await using steady = await startSteadyCluster({ live });
-      await steady.passIntervals(2, 4);
+      await steady.passIntervals(3, 4);
       assert.deepEqual(await checkRepeatedly(t, steady, 6), [3, 0, 0, 0, 0, 0]);
       assert.ok(Math.abs((await steady.readUsage()) - file) < 1.5);
     });
 
   test("after the night's run, the guard warns on every node, until a day has passed", async (t) => {
-    await using steady = await startDefragmented(82.5);
+    await using steady = await startDefragmented(82.5, 4);
     assert.deepEqual(await checkRepeatedly(t, steady, 4), [0, 0, 0, 0]);
 
     for (const extra of [
@@ -78,26 +79,62 @@ describe('a steady file', () => {
     assert.ok((await check(t, steady)).lines.some(hasMessage('no run is needed')));
   });
 
-  test('after a burst that has ended, the warning advises a run, which frees the space', async (t) => {
+  test('with a batch job before each check, the guard defragments once', async (t) => {
+    await using steady = await startDefragmented(82);
+    const pauses = [];
+    while (pauses.length < 3) {
+      await steady.write(9);
+      pauses.push((await check(t, steady)).pauses);
+      await steady.compact();
+      await steady.passIntervals(1, 1);
+    }
+    assert.deepEqual(pauses, [3, 0, 0]);
+  });
+
+  test('the guard frees the space of one burst, and advises a run for the next, which frees it', async (t) => {
     await using steady = await startDefragmented(74);
-    await steady.write(14);
-    await steady.passIntervals(3, 0);
-    const { pauses, messages } = await check(t, steady);
+    async function checkAfterBurst(percent: number) {
+      await steady.write(percent);
+      await steady.passIntervals(3, 0);
+      return check(t, steady);
+    }
+    assert.equal((await checkAfterBurst(14)).pauses, 3);
+    const { pauses, messages } = await checkAfterBurst(13);
     assert.equal(pauses, 0);
-    assertMentions(messages[0]?.text, 'Before you delete objects, start a run');
+    assertMentions(messages[0]?.text, 'Before you delete objects', 'start a run');
     assert.ok((await steady.start('run')).after < 80);
+  });
+
+  test('if a write loop keeps the file large, the advice is only to stop it', async (t) => {
+    await using steady = await startSteadyCluster({ live: 52 });
+    const loop = () =>
+      fill(steady.cluster, { prefix: '/loop/', keys: 1, valueBytes: 100_000, overwrites: 112 });
+    const results = [];
+    await loop();
+    while (results.length < 2) {
+      for (const _ of [1, 2]) await steady.compact().then(loop);
+      results.push(await check(t, steady, { COMPACTION_RETENTION: '10' }));
+    }
+    assert.equal(results[1]?.lines.find(isWarning)?.nextStep, STOP_WRITER);
   });
 });
 
 describe('on the day of a defragmentation, the guard still acts', () => {
-  test('during a burst that would reach NOSPACE before the next compaction', async (t) => {
-    await using steady = await startDefragmented(74);
-    await steady.passIntervals(2, 1);
-    await steady.write(14);
-    assert.equal((await check(t, steady)).pauses, 3);
-    await steady.write(12);
-    assert.equal(await steady.cluster.etcdctl('alarm', 'list'), '');
-  });
+  const BURSTS = [
+    { name: 'a burst', earlier: [1, 1], now: 14 },
+    { name: 'a burst, on a node without backups', earlier: [1, 1], now: 14, store: 'other-node' },
+    { name: 'a burst that spans a compaction', earlier: [1, 7], now: 9 },
+    { name: 'a burst on top of a busy load', earlier: [5, 5, 5], now: 9 },
+  ];
+  for (const { name, earlier, now, store = 'store' } of BURSTS)
+    test(`before NOSPACE during ${name}`, async (t) => {
+      await using steady = await startDefragmented(74);
+      for (const percent of earlier) await steady.passIntervals(1, percent);
+      await steady.write(now);
+      assert.equal((await check(t, steady, { BACKUP_STORE: `${steady.cluster.folder}/${store}` })).pauses, 3);
+      await steady.write(12);
+      assert.equal(await steady.cluster.etcdctl('alarm', 'list'), '');
+    });
 
   test('after each write loop has ended', async (t) => {
     await using steady = await startDefragmented(54);
