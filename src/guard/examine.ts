@@ -52,7 +52,7 @@ export async function examineMember(examination: Examination): Promise<RescueDec
       fullest,
       estimate: { ...estimate, packingGain },
       now,
-      pastFileBytes: past?.fileBytes,
+      past,
       sinceRescueMs,
       isUnchanged,
       disabledDefrag,

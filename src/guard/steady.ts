@@ -3,6 +3,7 @@ import type { Policy } from '../run/plan/decision.ts';
 import { formatUsageCommand, type FullestMember } from '../run/plan/quota.ts';
 import { DAY_MS } from '../util/async.ts';
 import { formatMebibytes } from '../util/format.ts';
+import type { PastBackup } from './estimate.ts';
 
 // The 24-hour rule. kube-apiserver's compaction frees pages every five minutes, and new writes reuse them. So a defragmented file
 // soon has its old size again, and another pause on the same day must free much more than those pages.
@@ -13,8 +14,8 @@ const GROWTH = 0.02;
 export interface SteadyFacts {
   fullest: FullestMember;
   now: Date;
-  /** The size of the file in the newest backup. A run takes that backup before it defragments. */
-  pastFileBytes?: number | undefined;
+  /** The newest backup. A run takes it before it defragments, so it has the steady size. */
+  past?: Pick<PastBackup, 'at' | 'fileBytes'> | undefined;
 }
 
 /**
@@ -50,12 +51,15 @@ const isCompactionWorking = ({ compactRevKey: key, compactRevision = -1 }: Clust
 /** Whether the file has outgrown its steady size. It can then reach the quota before the next check or compaction. */
 function isGrowing(
   { compactRevKey: key, revision }: ClusterStatus,
-  { fullest: { status, quotaBytes }, pastFileBytes }: SteadyFacts,
+  { fullest: { status, quotaBytes }, now, past }: SteadyFacts,
   pause: Pause,
 ): boolean {
-  const limit = pastFileBytes === undefined ? 0 : pastFileBytes + GROWTH * quotaBytes;
-  // With node disks, the backup can be outdated: its file is smaller than the data that was defragmented since.
-  if (limit > pause.bytes) return status.dbSize > limit;
-  // That leaves only the revisions, which show the start of a burst.
+  const limit = (past?.fileBytes ?? 0) + GROWTH * quotaBytes;
+  // With node disks, a backup can be outdated: it is days old, or its file is smaller than the data that was defragmented since.
+  if (past !== undefined && limit > pause.bytes) {
+    if (status.dbSize > limit) return true;
+    if (now.getTime() - past.at.getTime() < DAY_MS) return false;
+  }
+  // That leaves the revisions. They show the start of a burst, but also each batch of a periodic job.
   return key.kind === 'known' && revision - key.modRevision > 2 * (key.modRevision - key.value);
 }

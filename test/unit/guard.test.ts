@@ -173,18 +173,22 @@ test('within a day of a defragmentation under kube-apiserver, a run must free tw
 });
 
 test('the 24-hour rule does not apply to a file that has outgrown its backup or, without one, during a burst', () => {
-  const rows: [backupMib: number | undefined, revision: number, kind: string][] = [
+  const rows: [backupMib: number | undefined, revision: number, kind: string, days?: number][] = [
     [930, 300, 'warn'],
     [911, 300, 'warn'],
     [909, 300, 'run'],
     [930, 1000, 'warn'], // a periodic load
     [800, 300, 'warn'], // another node's outdated backup
     [800, 401, 'run'],
+    [960, 300, 'warn', 3], // the backup of an earlier incident
+    [960, 401, 'run', 3],
+    [909, 300, 'run', 3],
     [undefined, 400, 'warn'],
     [undefined, 401, 'run'],
   ];
-  for (const [mib, revision, kind] of rows) {
-    const facts = { pastFileBytes: mib && mib * MIB };
+  for (const [mib, revision, kind, days = 0] of rows) {
+    const at = new Date(NOW.getTime() - days * 24 * HOUR);
+    const facts = { past: mib && { at, fileBytes: mib * MIB } };
     assert.equal(
       rescue(steady(0.93, { revision }), 40, facts).kind,
       kind,
