@@ -26,6 +26,7 @@ import {
   startNearlyFull,
 } from '../../support/etcd/nearly-full.ts';
 import { waitForStableSize } from '../../support/etcd/stable-size.ts';
+import { shiftClock } from '../../support/process/fake-clock.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { beforeFirst, startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../../support/run/assertions.ts';
@@ -181,7 +182,8 @@ test("after a rescue's defragmentation, the guard no longer uses the prediction 
   assert.equal(countDefragmented(await full.run({ COMPACTION_RETENTION: '0', DEFRAG_MAX_PAUSE: '1ms' })), 3);
   await addFreePages(full.cluster, 0.92);
   await compactLikeApiServer(full.cluster);
-  assert.equal(countDefragmented((await full.check()).report), 3);
+  // On the same day, the 24-hour rule would need a larger gain.
+  assert.equal(countDefragmented((await full.check(await shiftClock(1))).report), 3);
 });
 
 test('thresholds of 0 defragment every time far below the quota, and the summary names a file that grew', async () => {

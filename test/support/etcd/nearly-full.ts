@@ -104,9 +104,9 @@ export async function startNearlyFull(sizes: Sizes, inUse: number, file = 0, opt
       return { ...seen, usage, report, stdout: result.stdout };
     },
     /** Starts a check after a client's write. @returns also the report, if it started a run */
-    async check() {
+    async check(extra: Record<string, string> = {}) {
       await cluster.etcdctl('put', '/registry/leases/last', 'x');
-      const result = await runJob(env, { args: ['guard'] });
+      const result = await runJob({ ...env, ...extra }, { args: ['guard'] });
       assert.equal(result.code, 0, result.stdout);
       return { ...result, report: result.report && getReport(result) };
     },
