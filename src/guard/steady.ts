@@ -18,11 +18,22 @@ export interface SteadyFacts {
   past?: Pick<PastBackup, 'at' | 'fileBytes'> | undefined;
 }
 
+interface SteadyWarning {
+  reason: string;
+  fallbackStep: string;
+  reassessUsage: number;
+}
+
 /**
  * Applies the rule to a run that would free these bytes.
  * @returns undefined if the run may start
  */
-export function explainSteadyFile(cluster: ClusterStatus, policy: Policy, facts: SteadyFacts, bytes: number) {
+export function explainSteadyFile(
+  cluster: ClusterStatus,
+  policy: Policy,
+  facts: SteadyFacts,
+  bytes: number,
+): SteadyWarning | undefined {
   const { member, status, quotaBytes, usage } = facts.fullest;
   // The absolute value keeps a clock that was ahead from prolonging the day.
   const pause = cluster.pauses?.find(
