@@ -172,12 +172,13 @@ test('within a day of a defragmentation under kube-apiserver, a run must free tw
   });
 });
 
-test('the 24-hour rule does not apply to a file that has outgrown its backup or, without one, during a burst', () => {
+test('the 24-hour rule does not apply to a file that has outgrown its backup or, without a current one, during a burst', () => {
   const rows: [backupMib: number | undefined, revision: number, kind: string, days?: number][] = [
     [930, 300, 'warn'],
     [911, 300, 'warn'],
     [909, 300, 'run'],
-    [930, 1000, 'warn'], // a periodic load
+    [930, 1000, 'warn', 0.99], // a periodic load
+    [930, 1000, 'run', 1],
     [800, 300, 'warn'], // another node's outdated backup
     [800, 401, 'run'],
     [960, 300, 'warn', 3], // the backup of an earlier incident
