@@ -141,7 +141,7 @@ describe('with a Prometheus that scrapes a Pushgateway and etcd', () => {
     const signal = AbortSignal.timeout(60_000);
     await pushDrill(buildDrillReport(), 'prod', sinks, signal);
     const place = { resource: 'events', namespace: 'default', count: 2, growth: 1 };
-    assert.deepEqual(await sendWarning({ member: 'm0', usage: 0.9, ...place }, 'prod', sinks, signal), []);
+    assert.deepEqual(await sendWarning({ member: 'm0', usage: 0.85, ...place }, 'prod', sinks, signal), []);
     assert.equal((await runJob(buildEnv('prod'), { args: ['guard'] })).code, 0);
     assert.equal((await runJob(buildEnv('prod'), { args: ['backup'] })).code, 0);
     await using withCertificate = await startCluster({ tls: true });
