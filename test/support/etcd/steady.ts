@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createRandom } from '../util/random.ts';
 import { MIB } from '../util/units.ts';
-import { between, fillAged, LARGE, type Sizes } from './aged-data.ts';
+import { between, fillAged, LARGE } from './aged-data.ts';
 import { startCluster } from './cluster.ts';
 import { COMPACT_REV_KEY, compactEveryMember, readRevision } from './compaction.ts';
 import { COMMIT_INTERVAL_MS, commitPuts, connectToLeader, runInParallel } from './fill.ts';
@@ -23,20 +23,14 @@ const UPDATES = between(1500, 4500);
 /** How much more those values take in the file. */
 const PAGE_OVERHEAD = 1.3;
 
-export interface SteadyOptions {
-  /** The objects that no client updates. */
-  live: number;
-  sizes?: Sizes;
-  members?: number;
-}
-
 export type SteadyCluster = Awaited<ReturnType<typeof startSteadyCluster>>;
 
-export async function startSteadyCluster({ live, sizes = LARGE, members = 3 }: SteadyOptions) {
+/** `live` is the size of the objects that no client updates. */
+export async function startSteadyCluster({ live }: { live: number }) {
   await using stack = new AsyncDisposableStack();
-  const cluster = stack.use(await startCluster({ ...SCALED_ETCD, size: members, quotaBytes: QUOTA }));
+  const cluster = stack.use(await startCluster({ ...SCALED_ETCD, quotaBytes: QUOTA }));
   const hook = stack.use(await startWebhook());
-  await fillAged(cluster, { sizes, inUse: live * PERCENT });
+  await fillAged(cluster, { sizes: LARGE, inUse: live * PERCENT });
   const random = createRandom(1);
   const env = {
     ...cluster.env,
