@@ -98,7 +98,7 @@ export function toPastRun(manifest: PastManifest): PastRun[] {
 
 /**
  * Forecasts when the size in use reaches the quota. The slope is the median of those between all pairs of backups
- * (Theil-Sen), which a single outlier does not move.
+ * (Theil-Sen), which a single outlier does not move. A surge in the last two days replaces it.
  * @param now milliseconds since 1970; backups dated later do not count
  */
 export function computeForecast(
@@ -119,13 +119,32 @@ export function computeForecast(
   if (slopes.length < MIN_SLOPES) return unknown(`the backups are from fewer than ${MIN_DAYS} complete days`);
   // The daily peak reaches the quota first.
   const peak = Math.max(...counted.flatMap(({ at, inUse }) => (last.at - at < PEAK_MS ? inUse : [])));
-  const bytesPerDay = Math.round(computeMedian(slopes));
+  const surge = computeSurge(counted, quotaBytes);
+  const bytesPerDay = Math.round(Math.max(computeMedian(slopes), surge ?? -Infinity));
   const rising = slopes.filter((slope) => slope > 0).length / slopes.length;
   const days = (quotaBytes - peak) / bytesPerDay;
   // It is a trend if most pairs agree on it.
-  if (bytesPerDay <= 0 || rising < 2 / 3 || days > MAX_FORECAST_DAYS)
+  if (bytesPerDay <= 0 || (rising < 2 / 3 && surge === undefined) || days > MAX_FORECAST_DAYS)
     return { kind: 'not-rising', bytesPerDay, ...basis };
   return { kind: 'days', days: Math.max(0, Math.round(days * 10) / 10), bytesPerDay, ...basis };
+}
+
+/** A surge adds at least this part of the quota per day, and this many times the usual change. */
+const SURGE = { usage: 0.01, factor: 4 };
+
+/** The lower growth of the last two days, in bytes per day, if both stand out. One jump can be a single import. */
+function computeSurge(oldestFirst: readonly PastRun[], quotaBytes: number): number | undefined {
+  const steps: number[] = [];
+  let later: PastRun | undefined;
+  for (const run of oldestFirst.toReversed()) {
+    if (later !== undefined && later.at - run.at < PEAK_MS) continue;
+    if (later !== undefined) steps.push(...computeSlopes([run, later]));
+    later = run;
+  }
+  const [last = 0, previous = 0, ...earlier] = steps;
+  const growth = Math.min(last, previous);
+  const usual = computeMedian(earlier.map(Math.abs));
+  return growth >= Math.max(SURGE.usage * quotaBytes, SURGE.factor * usual) ? growth : undefined;
 }
 
 /** Selects the latest backups, oldest first, back to a restart or to `MAX_DAYS`. */

@@ -46,6 +46,25 @@ describe('a forecast', () => {
     assert.equal(forecast.nights, 18);
   });
 
+  test('a surge of two nights is a trend, but one jump and ordinary noise are not', () => {
+    const flat = [12, 12, 12, 12, 12, 12];
+    const rows: [sizes: number[], days: number | undefined][] = [
+      [[...flat, 45, 78], 0.7],
+      [[12, 13, 11, 12, 13, 12, 45, 78], 0.7],
+      [[...flat, 20, 40], 7.5],
+      [[...flat, 45], undefined],
+      [[...flat, 45, 45], undefined],
+      [[...flat, 45, 45, 45], undefined],
+      [[...flat, 45, 78, 78], undefined],
+      [[...flat, 12.2, 12.4], undefined],
+      [[14, 11, 15, 12, 14, 10, 12, 14], undefined],
+    ];
+    for (const [sizes, days] of rows) {
+      const forecast = computeForecast(buildRuns(sizes), 100 * MIB, NOW);
+      assert.equal(forecast.kind === 'days' ? forecast.days : undefined, days, sizes.join());
+    }
+  });
+
   test('a forecast is 0 days if the quota is already reached', () => {
     const forecast = computeForecast(buildRuns(rising(10)), 150 * MIB, NOW);
     assert.ok(forecast.kind === 'days');
