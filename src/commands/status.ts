@@ -22,13 +22,15 @@ import { mapPlannedSteps, REPORTED_STEPS } from '../run/plan/steps.ts';
 import { getRole } from '../run/facts.ts';
 import { readCluster } from '../run/steps/inspect.ts';
 import { formatBytes, formatPercent } from '../util/format.ts';
+import { chooseVerdict, findNewestBackup, formatAnswer } from './status/answer.ts';
 
 export const command = defineCommand({
   summary: 'show the members, and what a run would do',
   synopsis: '[-o json]',
   help: `Reads the same variables as a run. Changes neither etcd nor the store.
 A step shows maybe ("conditional": true in JSON) if it depends on how much space
-the compaction frees, or on the file size that the run measures.`,
+the compaction frees, or on the file size that the run measures.
+The last lines show the newest backup, and whether etcd needs an action.`,
   options: { output: OUTPUT },
   flags: ETCD_FLAGS,
   reportsErrorsOnStdout: true,
@@ -41,10 +43,19 @@ the compaction frees, or on the file size that the run measures.`,
   async run({ json }, { env, print, warn, signal, columns: width }) {
     const config = loadConfig(env);
     using client = await discover(config.etcd, signal);
-    const cluster = await readCluster(config, client, signal, { isReadOnly: true });
-    const report = buildStatusReport(cluster, createPlan(cluster, config), config);
+    const [cluster, newestBackup] = await Promise.all([
+      readCluster(config, client, signal, { isReadOnly: true }),
+      findNewestBackup(config, client.id, signal),
+    ]);
+    const plan = createPlan(cluster, config);
+    const report = buildStatusReport(cluster, plan, config);
+    const answer = { newestBackup, verdict: chooseVerdict(cluster, plan, config) };
     for (const warning of config.warnings) warn(warning);
-    print(json ? report : formatReport(report, cluster, width));
+    print(
+      json
+        ? { ...report, ...answer }
+        : `${formatReport(report, cluster, width)}\n${formatAnswer(answer, width)}`,
+    );
     return isHealthy(report) ? EXIT.ok : EXIT.partial;
   },
 });
