@@ -71,28 +71,11 @@
         description: >-
           Most lasting keys or applications are gone, or the history went backwards. The last backup from before is held. etcd-upkeep list names
           it, and the diff command that shows what is gone. Restore or recover what you need, then release the backup.
-    {{- $size := printf "etcd_upkeep_member_db_size_bytes%s" $selector }}
-    {{- $sizeAfter := printf "etcd_upkeep_member_db_size_bytes%s" (include "etcd-upkeep.addMatcher" (dict "selector" $selector "matcher" "when=\"after\"")) }}
-    {{- $measured := include "etcd-upkeep.sizesTimestamp" $selector }}
-    {{- $warned := printf "etcd_upkeep_guard_warning_timestamp_seconds%s" $selector }}
     - alert: EtcdUpkeepNearlyFull
-      # The guard's newest warning counts until the guard stops repeating it, or a later run measures the files.
+      # It has no time limit: at NOSPACE, no Job can start and report.
       expr: |-
         max by (cluster) (
-          etcd_upkeep_guard_quota_usage_ratio{{ $selector }}
-          and ignoring (member)
-          {{ $warned }} == on (cluster) group_left () max by (cluster) ({{ $warned }})
-          and ignoring (member)
-          time() - {{ $warned }} < {{ max 50 (include "etcd-upkeep.noCheckMinutes" .) }} * 60
-          unless ignoring (member)
-          {{ $warned }} < on (cluster) group_left () max by (cluster) ({{ $measured }})
-        ) >= 0.9
-        or
-        max by (cluster) (
-          ({{ $sizeAfter }} or ignoring (when) {{ $size }})
-            / ignoring (when) etcd_upkeep_member_quota_bytes{{ $selector }}
-          and ignoring (member)
-          ({{ $measured }}) == on (cluster) group_left () max by (cluster) ({{ $measured }})
+          {{- include "etcd-upkeep.newestRun" (dict "metric" (printf "etcd_upkeep_quota_usage_ratio%s" $selector) "selector" $selector "timestamp" "etcd_upkeep_quota_usage_timestamp_seconds") | nindent 10 }}
         ) >= 0.9
       annotations:
         summary: >-
@@ -319,15 +302,6 @@ and{{ with .matching }} {{ . }}{{ end }}
 {{ $timestamp }}{{ .selector }}
   == on (cluster) group_left ()
 max by (cluster) ({{ $timestamp }}{{ .selector }})
-{{- end }}
-
-{{/*
-When each node's run measured the database sizes. A run that could not inspect etcd keeps its node's old sizes, which are at least as
-new as the last success. Argument: the selector.
-*/}}
-{{- define "etcd-upkeep.sizesTimestamp" -}}
-{{- $inspected := include "etcd-upkeep.addMatcher" (dict "selector" . "matcher" "step=\"inspect\",status=\"done\"") -}}
-etcd_upkeep_last_run_timestamp_seconds{{ . }} unless ignoring (step, status) etcd_upkeep_step_status{{ $inspected }} == 0 or etcd_upkeep_last_success_timestamp_seconds{{ . }}
 {{- end }}
 
 {{/*

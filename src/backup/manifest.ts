@@ -51,6 +51,7 @@ const USAGE: z.ZodMiniType<Usage> = object({
   objectPrefix: optional(STRING),
   prefixes: optional(list(object({ prefix: STRING, ...FIGURES }), MAX_USAGE_ITEMS)),
   kubernetesPrefixes: optional(list(STRING, MAX_USAGE_ITEMS)),
+  deletedBytes: optional(COUNT),
   leases: optional(object({ count: COUNT, bytes: COUNT })),
 });
 

@@ -17,6 +17,8 @@ export type Config = ReturnType<typeof readAll> & {
   defrag: {
     /** GUARD_QUOTA_USAGE, if the guard has started the run and that threshold is the lower one. */
     rescueUsage?: number;
+    /** Whether the guard's 24-hour rule leaves the defragmentation out of this run, unless it finds NOSPACE. */
+    isWithheld?: boolean;
   };
 };
 

@@ -6,14 +6,14 @@ import { Failure, formatError } from '../errors.ts';
 import { discover } from '../etcd/cluster/discover.ts';
 import { inspect } from '../etcd/cluster/inspect.ts';
 import { formatMember } from '../etcd/types.ts';
-import { type Log, logWarning } from '../log.ts';
+import type { Log } from '../log.ts';
 import { findFullestMember, formatQuotaUsage, type FullestMember } from '../run/plan/quota.ts';
 import { addTimeline } from '../run/timeline.ts';
 import { openStore } from '../storage/open.ts';
 import { explainBelowThreshold, hasPassedDefragUsage, type RescueDecision } from './decide.ts';
 import type { PastBackup } from './estimate.ts';
 import { examineMember } from './examine.ts';
-import { sendWarning } from './metrics.ts';
+import type { WarningFigures } from './metrics.ts';
 
 /** The timeout for the store: a run that follows reports what is wrong with it. */
 const STORE_TIMEOUT_MS = 30_000;
@@ -27,6 +27,7 @@ export interface RescueAssessment extends Pick<RescueDecision, 'lacksGain' | 're
   /** The remedy, if it is not to delete objects. */
   nextStep?: string | undefined;
   isWriteLoop?: boolean | undefined;
+  warning?: WarningFigures;
 }
 
 /**
@@ -79,16 +80,19 @@ export async function assessRescue(
       log.warn({ reason: formatError(error), leftOut }, 'keys not examined');
     },
   });
-  if (decision.kind === 'run') return decision;
+  if (decision.kind === 'run' || decision.kind === 'compact') return decision;
   const reason = `${formatQuotaUsage(fullest)}; ${decision.reason}`;
   if (decision.kind === 'pause') return { kind: 'pause', reason };
 
-  const { isWriteLoop, ...fields } = cause ?? {};
-  log.warn({ reason, ...fields }, 'a database is nearly full, and a run would not help');
-  const figures = { member: fullest.member.name || fullest.member.id, usage: fullest.usage, ...cause };
-  for (const warning of await sendWarning(figures, config.clusterName ?? client.id, config.sinks, signal))
-    logWarning(log, warning);
-  return { ...decision, reason, filledBy: cause?.filledBy, nextStep: cause?.nextStep, isWriteLoop };
+  const { isWriteLoop, isUnclear: _isUnclear, ...fields } = cause ?? {};
+  log.warn(
+    { reason, ...fields },
+    decision.lacksGain
+      ? 'a database is nearly full, and a run would not help'
+      : 'a database is nearly full, and the guard starts no run',
+  );
+  const warning = { member: fullest.member.name || fullest.member.id, usage: fullest.usage, ...cause };
+  return { ...decision, reason, warning, filledBy: cause?.filledBy, nextStep: cause?.nextStep, isWriteLoop };
 }
 
 interface LastRescue {
@@ -144,7 +148,6 @@ const toPastBackup = ({
   rescue,
   revision,
   member,
-  raw,
   database,
   usage,
 }: Manifest): PastBackup => ({
@@ -152,7 +155,6 @@ const toPastBackup = ({
   at: new Date(startedAt),
   revision,
   rescueRevision: rescue && revision,
-  fileBytes: raw.size,
   inUse: database?.inUse,
   sizes: { member, ...(database && { database }) },
   usage,

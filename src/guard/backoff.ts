@@ -48,20 +48,22 @@ export class Backoff {
   }
 
   record(outcome: CheckResult, maxPauseMs: number): void {
-    const { kind, usage = Infinity, reassessUsage = Infinity } = outcome;
+    const { kind, exitCode, usage = Infinity, reassessUsage = Infinity } = outcome;
+    // A run that only compacts leaves the file as large as it was. As after a warning, only growth makes the next assessment urgent.
+    const keepsSize = kind === 'assessed' || (reassessUsage < Infinity && exitCode === EXIT.ok);
     if (kind === 'assessed' || isRun(outcome) || usage < this.lowestUsage) this.lowestUsage = usage;
     if (kind === 'assessed' || isRun(outcome)) this.reassessUsage = reassessUsage;
-    if (kind === 'assessed') this.assessedAt = performance.now();
-    if (kind === 'run') this.assessedAt = -Infinity;
+    if (keepsSize) this.assessedAt = performance.now();
+    else if (kind === 'run') this.assessedAt = -Infinity;
     if (isRun(outcome)) this.ranAt = performance.now();
 
     if (this.isActive && !isRun(outcome)) return;
     // The member has exited since the probe, as a full k3s does twice a minute. The run has cost nothing.
-    if (kind === 'run-at-nospace' && outcome.exitCode === EXIT.unreachable) return;
-    const isUseless = isRun(outcome) && (outcome.exitCode !== EXIT.ok || this.hasJustRun);
+    if (kind === 'run-at-nospace' && exitCode === EXIT.unreachable) return;
+    const isUseless = isRun(outcome) && (exitCode !== EXIT.ok || this.hasJustRun);
     this.uselessRuns = isUseless ? this.uselessRuns + 1 : 0;
-    this.hasJustRun = isRun(outcome);
-    this.hadBackup = outcome.exitCode === EXIT.ok || outcome.exitCode === EXIT.partial;
+    this.hasJustRun = isRun(outcome) && !keepsSize;
+    this.hadBackup = exitCode === EXIT.ok || exitCode === EXIT.partial;
     const pauseMs = isUseless ? Math.min(maxPauseMs, FIRST_PAUSE_MS * 2 ** (this.uselessRuns - 1)) : 0;
     this.until = performance.now() + pauseMs;
   }

@@ -4,6 +4,7 @@ import { formatUsageCommand } from '../run/plan/quota.ts';
 import { toResourcePath } from '../util/etcd-keys.ts';
 import { escapeControls, formatBytes, pluralize } from '../util/format.ts';
 import type { Space } from './estimate.ts';
+import type { Growth } from './growth.ts';
 import { describeTopResource, type TopResource } from './top-resource.ts';
 
 // Says what fills a database, and gives an order only if the cause is clear. A wrong order makes the operator delete good
@@ -18,6 +19,8 @@ export interface Cause extends Partial<TopResource> {
   nextStep?: string;
   /** Whether a client that overwrites keys is the cause. It is not logged. */
   isWriteLoop?: true;
+  /** Whether only a backup can show the cause. It is not logged. */
+  isUnclear?: true;
 }
 
 /** Overwritten values are the cause from this part of the file on. Live data is if everything else takes less. */
@@ -29,15 +32,23 @@ const HEARTBEATS = ['nodes', 'leases', 'masterleases'];
 const MAX_NAMED_KEYS = 3;
 const MAX_KEY_LENGTH = 300;
 
-export const STOP_WRITER =
-  'Stop the client that writes these keys, and delete no objects. kube-apiserver then compacts the history within ten ' +
-  'minutes. Without Kubernetes, start a run with COMPACTION_RETENTION=0, which removes all history.';
+export const adviseOnWriter = (isKubernetes: boolean): string =>
+  'Stop the client that writes these keys, and delete no objects. ' +
+  (isKubernetes
+    ? 'kube-apiserver then compacts the history within ten minutes.'
+    : 'Then start a run with COMPACTION_RETENTION=0, which removes all history.');
 
 const adviseOnMeasuring = (config: Config): string =>
   `Before you delete objects or stop a client, start a run, and see what uses the space with ${formatUsageCommand(config)}.`;
 
-export function findCause(space: Space, top: TopResource | undefined, config: Config): Cause {
-  const { objectPrefix } = config;
+export function findCause(
+  space: Space,
+  largestGroup: TopResource | undefined,
+  growth: Growth,
+  config: Config & { isKubernetes: boolean },
+): Cause {
+  const { objectPrefix, isKubernetes } = config;
+  const top = largestGroup && { ...largestGroup, ...growth };
   const { free, live, overwritten, deleted, unexplained, busiest } = space;
   const file = free + live + overwritten + deleted + unexplained;
   const rewrittenKeys = busiest
@@ -53,15 +64,14 @@ export function findCause(space: Space, top: TopResource | undefined, config: Co
   const namedBytes = rewrittenKeys.reduce((sum, { bytes }) => sum + bytes, 0);
   const isFlood = space.grown >= Math.max(LARGE_SHARE * file, namedBytes);
   if (isLoop && !isFlood && overwritten >= LARGE_SHARE * file) {
-    const { growthBytes, secondsUntilQuota } = top ?? {};
     const filledBy = `about ${formatBytes(Math.round(overwritten))} of history, from overwriting ${formatKeys(rewrittenKeys)}`;
     return {
-      growthBytes,
-      secondsUntilQuota,
+      // The loop's history can still reach the quota between two compactions, so a lack of growth says nothing.
+      ...(growth.secondsUntilQuota !== undefined && growth),
       filledBy,
       historyBytes,
       rewrittenKeys,
-      nextStep: STOP_WRITER,
+      nextStep: adviseOnWriter(isKubernetes),
       isWriteLoop: true,
     };
   }
@@ -89,6 +99,7 @@ export function findCause(space: Space, top: TopResource | undefined, config: Co
     historyBytes,
     rewrittenKeys,
     nextStep: adviseOnMeasuring(config),
+    isUnclear: true,
   };
 }
 

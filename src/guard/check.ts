@@ -1,16 +1,22 @@
 import type { CommandContext } from '../cli/output.ts';
 import type { Config, Configuration } from '../config/config.ts';
-import { ConfigurationError } from '../config/environment.ts';
-import { type Diagnostic, EXIT, formatError, toDiagnostic, toExitCode, withCode } from '../errors.ts';
+import { type Diagnostic, EXIT, withCode } from '../errors.ts';
 import type { RoleLock } from '../etcd/lock/role-lock.ts';
-import { RAISE_QUOTA } from '../etcd/types.ts';
 import type { Logger } from '../log.ts';
-import { formatUsageCommand, type FullestMember } from '../run/plan/quota.ts';
+import type { FullestMember } from '../run/plan/quota.ts';
 import type { Report } from '../run/report.ts';
-import type { Notification } from '../sinks/notify.ts';
 import { toResourcePath } from '../util/etcd-keys.ts';
 import { probeCurrentCluster } from './current-cluster.ts';
-import { decideOnProbe, type ProbeDecision, toRescueConfig } from './decide.ts';
+import { computeUsage, decideOnProbe, type ProbeDecision, toRescueConfig } from './decide.ts';
+import type { WarningFigures } from './metrics.ts';
+import {
+  createNotice,
+  type Notice,
+  type RescueStart,
+  toRescueNotice,
+  toStillFullNotice,
+  toWarningNotice,
+} from './notices.ts';
 import { type ClusterProbe, findEmptyPrefixes } from './probe.ts';
 
 /** A configuration without problems. */
@@ -25,17 +31,12 @@ export interface CheckResult {
     | 'run' // A run was started below the quota.
     | 'run-at-nospace';
   exitCode: number;
-  /** The quota usage of the fullest member at the probe, if the check got that far. */
+  /** The quota usage of the fullest member at the probe; 0 without a quota. */
   usage?: number | undefined;
   /** From this usage, the next assessment must not wait. */
   reassessUsage?: number | undefined;
+  warning?: WarningFigures | undefined;
   notice?: Notice;
-}
-
-/** A problem for NOTIFY_WEBHOOK_URL. */
-export interface Notice extends Pick<Notification, 'summary' | 'nextStep' | 'codes' | 'report'> {
-  /** The same in every check that finds this problem, whatever the sizes and times in its summary are. */
-  key: string;
 }
 
 /** Logs what a check found, and why nothing was done. */
@@ -53,12 +54,6 @@ interface CheckOptions {
   /** Whether to start a run at NOSPACE; false for a while after a backup has failed. */
   mayRunAtNoSpace: boolean;
 }
-
-const adviseOnRoom = (config: Config): string =>
-  `Delete what is not needed, or ${RAISE_QUOTA}. ` +
-  (config.backup.enabled
-    ? 'After a new backup, etcd-upkeep usage shows what uses the space.'
-    : `See what uses the space with ${formatUsageCommand(config)}.`);
 
 const QUIET: CheckResult = { kind: 'quiet', exitCode: EXIT.ok };
 /** The exit code is that of the run that could not help. */
@@ -82,7 +77,7 @@ export async function checkAndAct(
   const warnings = [...config.warnings, ...(warning === undefined ? [] : [warning])];
   const configuration = { ...given, config: toRescueConfig({ ...config, warnings }) };
   const decision = decideOnProbe(probe, config);
-  const usage = decision.kind === 'full' ? undefined : decision.fullest?.usage;
+  const usage = computeUsage(probe, config);
   return { ...(await act(decision, configuration, options)), usage, clusterId: probe.clusterId };
 }
 
@@ -153,13 +148,12 @@ async function actNearQuota(
   const { config } = configuration;
   const { context, log, logFinding } = options;
   const { assessRescue } = await import('./assess.ts');
-  const { kind, reason, filledBy, nextStep, isWriteLoop, lacksGain, reassessUsage } = await assessRescue(
-    config,
-    fullest,
-    log,
-    context.signal,
-  );
-  if (kind === 'run') return toOutcome('run', await rescue(configuration, options, reason), config);
+  const { kind, reason, reassessUsage, ...found } = await assessRescue(config, fullest, log, context.signal);
+  if (kind === 'run' || kind === 'compact') {
+    const defrag = { ...config.defrag, isWithheld: kind === 'compact' };
+    const report = await rescue({ ...configuration, config: { ...config, defrag } }, options, reason);
+    return { ...(await toOutcome('run', report, config, fullest)), reassessUsage };
+  }
   if (kind === 'quiet') {
     logFinding('info', 'no run is needed', reason);
     return QUIET;
@@ -168,18 +162,8 @@ async function actNearQuota(
     logFinding('info', 'no second run so soon', reason);
     return { kind: 'assessed', exitCode: EXIT.ok };
   }
-  const cause = filledBy === undefined ? '' : `. Filled by: ${filledBy}`;
-  // Without backups, the estimate is a minimum.
-  const verdict = lacksGain && config.backup.enabled ? 'a run would not help' : 'the guard starts no run';
-  const problem = withCode('quota-nearly-full', `etcd is nearly full, and ${verdict}: ${reason}${cause}`);
-  // A write loop is another problem, and is not held back as a repeat.
-  const key = isWriteLoop ? 'nearly-full history' : 'nearly-full';
-  return {
-    kind: 'assessed',
-    exitCode: EXIT.ok,
-    reassessUsage,
-    notice: createNotice(key, problem, nextStep ?? adviseOnRoom(config)),
-  };
+  const notice = toWarningNotice({ reason, ...found }, fullest, config);
+  return { kind: 'assessed', exitCode: EXIT.ok, reassessUsage, warning: found.warning, notice };
 }
 
 async function actAtNoSpace(
@@ -190,28 +174,20 @@ async function actAtNoSpace(
   const { config } = configuration;
   const { context, log, logFinding } = options;
   if (!options.mayRunAtNoSpace) return STILL_FULL;
-  if (config.dryRun) return toOutcome('run', await rescue(configuration, options, reason), config);
+  if (config.dryRun)
+    return toOutcome('run', await rescue(configuration, options, reason), config, { isNewOutage: false });
   const { rescueFullCluster } = await import('./nospace.ts');
   const result = await rescueFullCluster(config, { ...context, log }, (lock) =>
     rescue(configuration, options, reason, lock),
   );
-  if (result.kind === 'ran') return toOutcome('run-at-nospace', result.report, config);
+  if (result.kind === 'ran') return toOutcome('run-at-nospace', result.report, config, result);
   if (result.kind === 'busy') {
     logFinding('info', 'another run is at work', result.reason);
     return QUIET;
   }
-  const settings = result.advice?.join('. ');
-  const advice =
-    settings || `That run's report says what to do: usually, delete what is not needed, or ${RAISE_QUOTA}`;
-  const nextStep = settings
-    ? `${settings}. If that does not help, delete what is not needed, or ${RAISE_QUOTA}.`
-    : adviseOnRoom(config);
-  logFinding('warn', 'etcd is full, and another run would not help', `${result.reason}. ${advice}`);
-  const problem = withCode(
-    'etcd-still-full',
-    `etcd is full, and another run would not help: ${result.reason}`,
-  );
-  return { ...STILL_FULL, notice: createNotice('still-full', problem, nextStep, EXIT.partial) };
+  const notice = toStillFullNotice(result, config);
+  logFinding('warn', 'etcd is full, and another run would not help', `${result.reason}. ${notice.nextStep}`);
+  return { ...STILL_FULL, notice };
 }
 
 /** Starts a run like a scheduled one, with its own report. */
@@ -227,50 +203,12 @@ async function rescue(
 }
 
 /** If another run has taken the lock first, that one does the work. */
-async function toOutcome(kind: CheckResult['kind'], report: Report, config: Config): Promise<CheckResult> {
-  const { outcome, exitCode, deleted = [], suspectedLosses = [] } = report;
-  if (outcome === 'busy') return QUIET;
-  const { toNotification } = await import('../run/notification.ts');
-  const { summary, nextStep, codes = [], report: short } = toNotification(report, 'guard');
-  const isAtNoSpace = kind === 'run-at-nospace';
-  // The checks that follow find the same problem.
-  const isStillFull = isAtNoSpace && exitCode === EXIT.partial && report.steps.disarm.status !== 'done';
-  const lost = suspectedLosses.flatMap(({ backup, reason }) => (reason === undefined ? [] : backup));
-  const staysNearlyFull = report.warningCodes.filter((code) => code === 'quota-nearly-full');
-  const key =
-    isStillFull && lost.length === 0
-      ? 'still-full'
-      : [kind, exitCode, deleted.length > 0, ...lost, ...staysNearlyFull].join(' ');
-  const why = isAtNoSpace ? 'etcd was full (NOSPACE)' : 'etcd was nearly full';
-  const message = `${why}, so the guard started a rescue. ${summary}`;
-  const findCause = `See whether live data or history has filled it with ${formatUsageCommand(config)}.`;
-  return {
-    kind,
-    exitCode,
-    notice: { key, summary: message, nextStep: nextStep ?? findCause, codes, report: short },
-  };
-}
-
-function createNotice(
-  key: string,
-  problem: Diagnostic,
-  nextStep: string,
-  exitCode: number = EXIT.ok,
-): Notice {
-  const { code, message: summary } = problem;
-  return { key, summary, nextStep, codes: [code], report: { summary, exitCode, errorCode: code } };
-}
-
-/** The notice of a check that threw an error. */
-export function toErrorNotice(error: unknown): Notice {
-  const variables = error instanceof ConfigurationError ? error.problems.map(({ variable }) => variable) : [];
-  return createNotice(
-    ['error', toExitCode(error), ...variables].join(' '),
-    withCode(
-      toDiagnostic(error).code,
-      `The guard cannot check the cluster: ${formatError(error).replaceAll('\n', ' ')}`,
-    ),
-    'Find the cause with etcd-upkeep check. Until then, the guard cannot free a full etcd.',
-    toExitCode(error),
-  );
+async function toOutcome(
+  kind: 'run' | 'run-at-nospace',
+  report: Report,
+  config: Config,
+  start: RescueStart,
+): Promise<CheckResult> {
+  if (report.outcome === 'busy') return QUIET;
+  return { kind, exitCode: report.exitCode, notice: await toRescueNotice(report, config, start) };
 }

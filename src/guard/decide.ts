@@ -6,7 +6,7 @@ import { decideDefragmentation, decideMembers } from '../run/plan/defragment.ts'
 import { filterAlarms, formatMemberById } from '../run/plan/health.ts';
 import { findFullestMember, formatQuotaUsage, type FullestMember, getQuota } from '../run/plan/quota.ts';
 import { formatDuration, formatMebibytes, formatPercent } from '../util/format.ts';
-import { explainSteadyFile, type SteadyFacts } from './steady.ts';
+import { decideOnSteadyFile, type SteadyFacts } from './steady.ts';
 
 // Decides whether `guard` starts a run. The first decision rests on the probe alone, the second one also on the store.
 
@@ -16,7 +16,7 @@ type GuardPolicy = Policy & Pick<Config, 'guard'>;
 type ProbeResult = Pick<ClusterStatus, 'members' | 'quotas' | 'alarms'> & { lock: string | undefined };
 
 export type ProbeDecision =
-  | { kind: 'busy' | 'quiet' | 'unknown-quota'; reason: string; fullest?: FullestMember | undefined }
+  | { kind: 'busy' | 'quiet' | 'unknown-quota'; reason: string }
   | { kind: 'full'; reason: string }
   | { kind: 'assess'; fullest: FullestMember };
 
@@ -39,11 +39,15 @@ export function decideOnProbe(
   }
   const { quotaUsage } = policy.guard;
   if (fullest.usage >= quotaUsage) return { kind: 'assess', fullest };
-  return { kind: 'quiet', reason: explainBelowThreshold(fullest, quotaUsage), fullest };
+  return { kind: 'quiet', reason: explainBelowThreshold(fullest, quotaUsage) };
 }
 
 export const explainBelowThreshold = (fullest: FullestMember, quotaUsage: number): string =>
   `${formatQuotaUsage(fullest)}, below GUARD_QUOTA_USAGE (${formatPercent(quotaUsage)})`;
+
+/** The quota usage of the fullest member; 0 without a quota, and undefined if no member reports its quota. */
+export const computeUsage = (probe: ProbeResult, policy: Pick<Policy, 'quotaBytes'>): number | undefined =>
+  findFullestMember(probe, policy)?.usage ?? (hasNoQuota(probe, policy) ? 0 : undefined);
 
 const hasNoQuota = (cluster: ProbeResult, policy: Pick<Policy, 'quotaBytes'>): boolean =>
   getVoters(cluster).every((member) => member.status && getQuota(member, cluster, policy).kind === 'none');
@@ -51,6 +55,8 @@ const hasNoQuota = (cluster: ProbeResult, policy: Pick<Policy, 'quotaBytes'>): b
 /** What a run would free at one member. */
 export interface Estimate {
   bytes: number;
+  /** All history in use, including what a run would keep. */
+  historyBytes?: number;
   /** The free pages in `bytes` that a defragmentation would not return. */
   refilledBytes?: number;
   /** What a defragmentation would return in addition to `bytes`, by packing the pages more tightly. */
@@ -72,7 +78,8 @@ export const hasPassedDefragUsage = ({ guard, defrag }: GuardPolicy, before: num
   guard.quotaUsage < defrag.quotaUsage && before < defrag.quotaUsage && now >= defrag.quotaUsage;
 
 export interface RescueDecision {
-  kind: 'run' | 'pause' | 'warn';
+  /** `compact`: a run without a defragmentation. */
+  kind: 'run' | 'compact' | 'pause' | 'warn';
   reason: string;
   /** The remedy, if it does not depend on what fills the database. */
   nextStep?: string;
@@ -80,7 +87,7 @@ export interface RescueDecision {
   fallbackStep?: string;
   /** Whether the reason for a warning is that a run would free less than DEFRAG_MIN_RECLAIM. */
   lacksGain?: boolean;
-  /** The usage from which a growing file can turn a warning into a run. */
+  /** The usage from which a growing file can change the decision. */
   reassessUsage?: number;
 }
 
@@ -116,7 +123,7 @@ export function decideRescue(
   if (!defragmentation.do) return { kind: 'warn', reason: defragmentation.reason };
   if (isUnchanged)
     return { kind: 'warn', reason: 'no client has written since the last run that the guard started' };
-  const { refilledBytes = 0, packingGain = 0, includesHistory, basis } = estimate;
+  const { refilledBytes = 0, packingGain = 0, historyBytes: history = 0, includesHistory, basis } = estimate;
   const tooLong = explainLongPause(cluster, policy, fullest, estimate);
   if (tooLong !== undefined) return { kind: 'warn', reason: tooLong, nextStep: adviseOnPause(policy) };
   const minBytes = policy.defrag.minReclaimBytes;
@@ -124,9 +131,9 @@ export function decideRescue(
   const packing = packingGain > 0 ? ", and the last backup's prediction" : '';
   const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis}${packing})`;
   if (bytes >= minBytes) {
-    const steady = explainSteadyFile(cluster, policy, assessment, bytes);
-    if (steady !== undefined) return { ...steady, kind: 'warn', reason: `${freed}, but ${steady.reason}` };
-    return { kind: 'run', reason: `${formatQuotaUsage(fullest)}, and ${freed}` };
+    const gain = { total: bytes, compactable: computeCompactable(fullest, estimate), history };
+    const run = { kind: 'run', reason: `${formatQuotaUsage(fullest)}, and ${freed}` } as const;
+    return decideOnSteadyFile(cluster, policy, assessment, gain, freed) ?? run;
   }
   if (includesHistory) {
     const tooLittle = `${freed}: less than DEFRAG_MIN_RECLAIM (${formatMebibytes(minBytes)})`;
@@ -142,15 +149,20 @@ export function decideRescue(
   };
 }
 
+const computeCompactable = ({ status }: FullestMember, { bytes }: Estimate): number =>
+  Math.max(0, bytes - (status.dbSize - status.dbSizeInUse));
+
 /** Why DEFRAG_MAX_PAUSE makes a run useless, by the sizes after its compaction; undefined if it does not. */
 function explainLongPause(
   cluster: ClusterStatus,
   policy: Policy,
-  { status: { dbSize, dbSizeInUse } }: FullestMember,
-  { bytes, packingGain = 0 }: Estimate,
+  fullest: FullestMember,
+  estimate: Estimate,
 ): string | undefined {
+  const { dbSize, dbSizeInUse } = fullest.status;
+  const { packingGain = 0 } = estimate;
   const free = dbSize - dbSizeInUse;
-  const history = Math.max(0, bytes - free);
+  const history = computeCompactable(fullest, estimate);
   // Unless kube-apiserver compacts, a compaction alone is worth a run when the free pages run low: the file then stops growing.
   const isWorthCompacting = history > Math.max(free, policy.defrag.minReclaimBytes);
   if (isWorthCompacting && cluster.compactRevKey.kind !== 'known') return undefined;

@@ -20,7 +20,6 @@ export interface PastBackup {
   rescueRevision?: number | undefined;
   /** What filled the database; missing if the contents were not counted. */
   usage?: UsageSummary | undefined;
-  fileBytes?: number;
   /** The bytes of the file that were in use. */
   inUse?: number | undefined;
   /** For the size after a defragmentation. */

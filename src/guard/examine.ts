@@ -12,6 +12,7 @@ import { type Cause, findCause } from './cause.ts';
 import { takeCensus } from './census.ts';
 import { decideRescue, type Estimate, type RescueDecision } from './decide.ts';
 import { estimateSpace, type PastBackup, type Revisions } from './estimate.ts';
+import { measureGrowth } from './growth.ts';
 import { estimatePackingGain, estimateRefilledBytes, isCleanedUp } from './refill.ts';
 import { sampleKeys } from './sample.ts';
 import { findTopResource } from './top-resource.ts';
@@ -52,7 +53,6 @@ export async function examineMember(examination: Examination): Promise<RescueDec
       fullest,
       estimate: { ...estimate, packingGain },
       now,
-      past,
       sinceRescueMs,
       isUnchanged,
       disabledDefrag,
@@ -84,6 +84,7 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   const mayGuess = config.backup.enabled;
   const decision = decide({
     bytes: mayGuess ? space.reclaimable : space.sampledReclaimable,
+    historyBytes: space.overwritten + space.deleted + (mayGuess ? space.unexplained : 0),
     refilledBytes: census && isCleanedUp(census, revisions, past, config) ? 0 : refilledBytes,
     includesHistory: !mayGuess || keepsAll || isKubernetes || past?.usage !== undefined,
     basis: keepsAll
@@ -92,14 +93,16 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   });
   if (decision.kind !== 'warn') return decision;
 
-  const top = census && (await findTopResource(census, space.liveByGroup, fullest, past, now));
-  const cause = findCause(space, top, config);
+  const top = census && (await findTopResource(census, space, sample, past));
+  const growth = census && measureGrowth({ cluster, fullest, census, space, past, now });
+  const cause = findCause(space, top, growth ?? {}, { ...config, isKubernetes });
   if (decision.fallbackStep !== undefined) cause.nextStep ??= decision.fallbackStep;
   if (decision.nextStep !== undefined)
     cause.nextStep = cause.isWriteLoop ? `${decision.nextStep} ${cause.nextStep}` : decision.nextStep;
   else if (cause.nextStep !== undefined)
     for (const advice of listSettingAdvice(cluster, config)) cause.nextStep += ` ${advice}.`;
-  return { ...decision, cause };
+  // Without backups, the estimate is a minimum. With an unclear cause, the advice is a run, whose backup shows it.
+  return { ...decision, cause, lacksGain: decision.lacksGain === true && mayGuess && !cause.isUnclear };
 }
 
 function planRevisions({ revision, compactRevision = 0 }: ClusterStatus, plan: Plan): Revisions {

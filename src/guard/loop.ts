@@ -5,8 +5,9 @@ import { createLog, type Logger, logWarning } from '../log.ts';
 import { HOUR_MS, pause } from '../util/async.ts';
 import { collectGarbage } from '../util/node-workarounds/garbage.ts';
 import { Backoff, isRun } from './backoff.ts';
-import { checkAndAct, type LogFinding, type Notice, toErrorNotice } from './check.ts';
-import { sendCheck } from './metrics.ts';
+import { checkAndAct, type LogFinding } from './check.ts';
+import { type CheckFigures, sendCheck } from './metrics.ts';
+import { type Notice, toErrorNotice } from './notices.ts';
 import type { GuardNotifier } from './notifier.ts';
 
 /** How often the log says the same again, which shows that the process is still checking. */
@@ -61,7 +62,7 @@ function createCheck(log: Logger, isLoop: boolean) {
   return async (configuration: Configuration, context: CommandContext): Promise<number> => {
     const { signal } = context;
     const { clusterName, sinks } = configuration.reporting;
-    let isOk = false;
+    let figures: CheckFigures = { isOk: false };
     let notice: Notice | undefined;
     try {
       if (!configuration.ok) throw configuration.error;
@@ -76,7 +77,8 @@ function createCheck(log: Logger, isLoop: boolean) {
         mayRunAtNoSpace: !backoff.blocksNoSpace,
       });
       ({ clusterId, notice } = result);
-      isOk = result.kind !== 'unknown-quota';
+      const { kind, usage, warning } = result;
+      figures = { isOk: kind !== 'unknown-quota', usage: isRun(result) ? undefined : usage, warning };
       if (isRun(result)) isNewFinding = detectChanges(REPEAT_LOG_MS); // log the first finding after a run, even if it is a repeat
       backoff.record(result, minPauseMs);
       return result.exitCode;
@@ -88,8 +90,9 @@ function createCheck(log: Logger, isLoop: boolean) {
       return toExitCode(error);
     } finally {
       const cluster = clusterName ?? clusterId;
-      if (isNewResult(String(isOk)) && !signal.aborted)
-        for (const warning of await sendCheck(isOk, cluster, sinks, signal)) logWarning(log, warning);
+      const isNew = isNewResult(`${figures.isOk} ${Math.floor(100 * (figures.usage ?? NaN))} %`);
+      if ((isNew || figures.warning) && !signal.aborted)
+        for (const warning of await sendCheck(figures, cluster, sinks, signal)) logWarning(log, warning);
       if (notice !== undefined && sinks.webhook !== undefined) {
         notifier ??= new (await import('./notifier.ts')).GuardNotifier(log, { isLoop });
         await notifier.send(notice, configuration, cluster, context);

@@ -1,22 +1,27 @@
 import type { SinksConfig } from '../config/sinks.ts';
 import type { Diagnostic } from '../errors.ts';
-import { sendMetrics } from '../sinks/metrics.ts';
+import { sendMetrics, USAGE_METRICS } from '../sinks/metrics.ts';
 import type { Metric } from '../sinks/prometheus.ts';
 import type { TopResource } from './top-resource.ts';
 
-/** What `guard` found in a database that is nearly full and that a run cannot make smaller. */
-interface GuardFigures extends Partial<TopResource> {
+/** What `guard` found in a nearly full database for which it started no run. */
+export interface WarningFigures extends Partial<TopResource> {
   readonly member: string;
   /** The member's quota usage, from 0 to 1. */
   readonly usage: number;
 }
 
-const BATCH = { job: 'etcd-upkeep-guard', action: 'send the metrics', isClusterOptional: true };
+export interface CheckFigures {
+  isOk: boolean;
+  /** Undefined if it is unknown, or if a run has reported a newer one. */
+  usage?: number | undefined;
+  warning?: WarningFigures | undefined;
+}
 
-const METRICS: readonly Metric<GuardFigures>[] = [
+const WARNING_METRICS: readonly Metric<WarningFigures>[] = [
   {
     name: 'guard_warning_timestamp_seconds',
-    help: 'When the guard last found a nearly full database that a run cannot shrink.',
+    help: 'When the guard last warned of a nearly full database instead of starting a run.',
     values: (_, now) => [[now]],
   },
   {
@@ -36,40 +41,46 @@ const METRICS: readonly Metric<GuardFigures>[] = [
   },
   {
     name: 'guard_quota_exhaustion_seconds',
-    help: 'Time until the quota is reached at the growth rate since the last backup; +Inf if there is no growth.',
-    values: ({ secondsUntilQuota = Number.POSITIVE_INFINITY }) => [[secondsUntilQuota]],
+    help: 'Time until the quota is reached at the growth rate since the last backup; +Inf without growth, absent if unknown.',
+    values: ({ secondsUntilQuota, growthBytes = NaN }) => [[growthBytes <= 0 ? Infinity : secondsUntilQuota]],
   },
 ];
 
-const toLabels = ({ resource = '', namespace = '' }: Partial<GuardFigures>) => ({ resource, namespace });
+const toLabels = ({ resource = '', namespace = '' }: Partial<WarningFigures>) => ({ resource, namespace });
 
-const CHECK_METRICS: readonly Metric<boolean>[] = [
+const METRICS: readonly Metric<CheckFigures>[] = [
   {
     name: 'guard_check_ok',
     help: "1 if the guard's last check succeeded; 0 if etcd was unreachable or the quota is unknown.",
-    values: (isOk) => [[Number(isOk)]],
+    values: ({ isOk }) => [[Number(isOk)]],
   },
   {
     name: 'guard_last_check_timestamp_seconds',
     help: 'When the guard last reported a check.',
     values: (_, now) => [[now]],
   },
+  ...USAGE_METRICS.map(
+    (metric): Metric<CheckFigures> => ({ ...metric, values: ({ usage }, now) => metric.values(usage, now) }),
+  ),
+  ...WARNING_METRICS.map(
+    (metric): Metric<CheckFigures> => ({
+      ...metric,
+      values: ({ warning }, now) => (warning ? metric.values(warning, now) : []),
+    }),
+  ),
 ];
 
-/** Sends the metrics of a warning. @returns a warning for each sink that failed */
-export const sendWarning = (
-  figures: GuardFigures,
-  cluster: string,
-  sinks: SinksConfig,
-  signal: AbortSignal,
-): Promise<Diagnostic[]> =>
-  sendMetrics({ ...BATCH, metrics: METRICS, subject: figures, cluster }, sinks, signal);
+const BATCH = { job: 'etcd-upkeep-guard', action: 'send the metrics', isClusterOptional: true };
 
-/** Sends the metrics that show whether a check could work. @returns a warning for each sink that failed */
+/** Sends the metrics of a check. A warning replaces all figures of the previous one. @returns a warning for each sink that failed */
 export const sendCheck = (
-  isOk: boolean,
+  subject: CheckFigures,
   cluster: string | undefined,
   sinks: SinksConfig,
   signal: AbortSignal,
 ): Promise<Diagnostic[]> =>
-  sendMetrics({ ...BATCH, metrics: CHECK_METRICS, subject: isOk, cluster }, sinks, signal);
+  sendMetrics(
+    { ...BATCH, metrics: METRICS, subject, cluster, isComplete: subject.warning !== undefined },
+    sinks,
+    signal,
+  );

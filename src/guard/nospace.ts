@@ -24,7 +24,7 @@ import { formatDuration, formatMebibytes } from '../util/format.ts';
 type Context = Pick<RunContext, 'holder' | 'log' | 'signal'>;
 
 type NoSpaceResult =
-  | { kind: 'ran'; report: Report }
+  | { kind: 'ran'; report: Report; isNewOutage: boolean }
   /** `advice`: the result of `listSettingAdvice`. */
   | { kind: 'wait' | 'busy'; reason: string; advice?: string[] };
 
@@ -57,7 +57,7 @@ export async function rescueFullCluster(
       if (isBug(error)) throw error;
       log.warn({ reason: formatError(error) }, 'result not recorded, the next check may repeat the run');
     });
-    return { kind: 'ran', report };
+    return { kind: 'ran', report, isNewOutage: decision.isNewOutage === true };
   } catch (error) {
     if (isFailure(error, 'locked')) return { kind: 'busy', reason: error.message };
     throw error;
@@ -79,8 +79,11 @@ async function decideOnCluster(
   if (filterAlarms(cluster, 'NOSPACE').length === 0)
     return { kind: 'busy', reason: 'NOSPACE was disarmed meanwhile' };
   const fingerprint = fingerprintCluster(cluster, config);
-  const pause = (await listPauses(new Roles(client))).find((one) => one.fingerprint === fingerprint);
-  if (pause === undefined) return { kind: 'run', attempts: 1 };
+  const pauses = await listPauses(new Roles(client));
+  const pause = pauses.find((one) => one.fingerprint === fingerprint);
+  // A run that disarms NOSPACE deletes the records. After a disarm by hand, compactions pass them.
+  const isNewOutage = pauses.every(({ revision }) => revision < (cluster.compactRevision ?? 0));
+  if (pause === undefined) return { kind: 'run', attempts: 1, isNewOutage };
   const notableBytes = findNotableBytes(cluster, config);
   const range = { from: pause.revision, to: cluster.revision, maxBytes: notableBytes };
   const change = await tryEachVoter(client, undefined, (connection) => readDataChange(connection, range));
@@ -219,7 +222,9 @@ function findNotableBytes(cluster: ClusterStatus, config: Config): number {
 }
 
 /** `attempts`: how many runs in a row will not have helped if this one does not. */
-type RepeatDecision = { kind: 'run'; attempts: number } | { kind: 'wait'; reason: string; advice?: string[] };
+type RepeatDecision =
+  | { kind: 'run'; attempts: number; isNewOutage?: boolean }
+  | { kind: 'wait'; reason: string; advice?: string[] };
 
 /**
  * Writes and large deletions start a run at once. Keys that expire with their lease do not, until they add up: Events do that all
@@ -231,7 +236,7 @@ function decideRepeat(
   { hasWrites, deletedBytes, onlyLeasedKeys }: DataChange,
   { notableBytes, now }: { notableBytes: number; now: number },
 ): RepeatDecision {
-  if (hasWrites || deletedBytes >= notableBytes) return { kind: 'run', attempts: 1 };
+  if (hasWrites || deletedBytes >= notableBytes) return { kind: 'run', attempts: 1, isNewOutage: hasWrites };
   const ago = `the last run ended ${formatDuration(Math.max(0, now - at))} ago`;
   const deleted =
     deletedBytes === 0 ? 'nothing has changed' : `only ${formatMebibytes(deletedBytes)} was deleted`;

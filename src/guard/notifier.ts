@@ -11,7 +11,7 @@ import { notify, NOTIFY_TIMEOUT_MS } from '../sinks/notify.ts';
 import { openStore } from '../storage/open.ts';
 import { isStoreError } from '../storage/store.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../util/async.ts';
-import type { Notice } from './check.ts';
+import type { Notice } from './notices.ts';
 
 /** A check that has no ledger at all sends only in these first minutes of an hour: the chart's schedule has one check in them. */
 const UNRECORDED_MINUTES = 10;
@@ -31,14 +31,14 @@ export class GuardNotifier {
   }
 
   async send(
-    { key, report, ...notice }: Notice,
+    { key, isNew = false, report, ...notice }: Notice,
     configuration: Configuration,
     cluster: string | undefined,
     context: CommandContext,
   ): Promise<void> {
     const { sinks } = configuration.reporting;
     // A loop must not query the store, or a webhook that fails, at every check.
-    if (performance.now() - (this.#triedAt.get(key) ?? -Infinity) < MINUTE_MS) return;
+    if (!isNew && performance.now() - (this.#triedAt.get(key) ?? -Infinity) < MINUTE_MS) return;
     this.#triedAt.set(key, performance.now());
     const deliver = async (): Promise<boolean> => {
       const message = { command: 'guard', cluster, ...notice, isProblem: true };
@@ -52,13 +52,13 @@ export class GuardNotifier {
     if (context.signal.aborted) return void (await deliver());
     for (const open of [...listLedgers(configuration, context.env), ...this.#memory]) {
       try {
-        return await deliverIfDue(open, id, deliver, context.signal);
+        return await deliverIfDue(open, { id, isNew }, deliver, context.signal);
       } catch (error) {
         if (isBug(error)) throw error;
         this.#log.debug({ reason: formatError(error) }, 'notification not recorded');
       }
     }
-    if (new Date().getUTCMinutes() < UNRECORDED_MINUTES) await deliver();
+    if (isNew || new Date().getUTCMinutes() < UNRECORDED_MINUTES) await deliver();
     else this.#log.warn('notification postponed to the next hour: neither the store nor etcd can record it');
   }
 }
@@ -66,7 +66,7 @@ export class GuardNotifier {
 /** @throws if the ledger does not work. Nothing was sent then */
 async function deliverIfDue(
   open: OpenLedger,
-  id: string,
+  { id, isNew }: { id: string; isNew: boolean },
   deliver: () => Promise<boolean>,
   shutdown: AbortSignal,
 ): Promise<void> {
@@ -74,8 +74,9 @@ async function deliverIfDue(
   const timer = setTimeout(() => slow.abort(new Error('timeout')), LEDGER_TIMEOUT_MS).unref();
   const end = AbortSignal.timeout(2 * LEDGER_TIMEOUT_MS + NOTIFY_TIMEOUT_MS);
   using ledger = await open(AbortSignal.any([shutdown, slow.signal, end]));
-  const { name, expired } = planEntry(await ledger.list(), id, new Date());
-  if (name === undefined || !(await ledger.add(name))) return;
+  const { name, isDue, expired } = planEntry(await ledger.list(), id, new Date());
+  if (!isDue && !isNew) return;
+  if (!(await ledger.add(name)) && !isNew) return;
   clearTimeout(timer);
   const obsolete = (await deliver()) ? expired : [name];
   // A store may forbid deletions. Expired entries do not count.
@@ -85,22 +86,22 @@ async function deliverIfDue(
 /**
  * Decides whether a problem is due. The pause is an hour, doubled for each further message of the last day.
  * @param entries `ID-MINUTE` for each message that was sent
- * @returns the entry to add, if it is due. Guards that check in the same minute get the same one, and only one can add it
+ * @returns the entry to add if it is sent. Guards that check in the same minute get the same one, and only one can add it
  */
 export function planEntry(
   entries: readonly string[],
   id: string,
   now: Date,
-): { name: string | undefined; expired: string[] } {
+): { name: string; isDue: boolean; expired: string[] } {
   // The absolute value keeps a clock that was ahead from silencing the guard.
   const getAge = (entry: string): number => Math.abs(now.getTime() - Number(entry.split('-')[1]) * MINUTE_MS);
   const ages = entries
     .filter((entry) => entry.startsWith(`${id}-`))
     .map(getAge)
     .filter((age) => age < DAY_MS);
-  const isDue = Math.min(...ages) >= HOUR_MS * 2 ** (ages.length - 1);
   return {
-    name: isDue ? `${id}-${Math.floor(now.getTime() / MINUTE_MS)}` : undefined,
+    name: `${id}-${Math.floor(now.getTime() / MINUTE_MS)}`,
+    isDue: Math.min(...ages) >= HOUR_MS * 2 ** (ages.length - 1),
     expired: entries.filter((entry) => getAge(entry) >= DAY_MS),
   };
 }
@@ -166,7 +167,7 @@ async function openRoles({ config }: Configuration & { ok: true }, signal: Abort
   const roles = new Roles(client, { isCleanUp: true });
   return {
     list: async () => (await roles.list(ROLE_PREFIX)).map((role) => role.slice(ROLE_PREFIX.length)),
-    add: (name) => roles.add(`${ROLE_PREFIX}${name}`).then(() => true),
+    add: (name) => roles.add(`${ROLE_PREFIX}${name}`),
     remove: (name) => roles.delete(`${ROLE_PREFIX}${name}`),
     [Symbol.dispose]: () => client.close(),
   };

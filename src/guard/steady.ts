@@ -1,12 +1,13 @@
-import { type ClusterStatus, type Pause, RAISE_QUOTA } from '../etcd/types.ts';
+import { type ClusterStatus, RAISE_QUOTA } from '../etcd/types.ts';
+import { isKubeApiserverCompacting } from '../run/plan/compact.ts';
 import type { Policy } from '../run/plan/decision.ts';
-import { formatUsageCommand, type FullestMember } from '../run/plan/quota.ts';
+import { formatQuotaUsage, formatUsageCommand, type FullestMember } from '../run/plan/quota.ts';
 import { DAY_MS } from '../util/async.ts';
 import { formatMebibytes } from '../util/format.ts';
-import type { PastBackup } from './estimate.ts';
 
 // The 24-hour rule. kube-apiserver's compaction frees pages every five minutes, and new writes reuse them. So a defragmented file
-// soon has its old size again, and another pause on the same day must free much more than those pages.
+// soon has its old size again, and another pause on the same day must free much more than those pages. The rule withholds only
+// the pause: a compaction lets a burst reuse pages too.
 
 /** A steady file varies by less than this part of its quota. */
 const GROWTH = 0.02;
@@ -14,63 +15,64 @@ const GROWTH = 0.02;
 export interface SteadyFacts {
   fullest: FullestMember;
   now: Date;
-  /** The newest backup. A run takes it before it defragments, so it has the steady size. */
-  past?: Pick<PastBackup, 'at' | 'fileBytes'> | undefined;
 }
 
-interface SteadyWarning {
-  reason: string;
-  fallbackStep: string;
-  reassessUsage: number;
+/** In bytes. */
+interface Gain {
+  /** What a compaction and a defragmentation would free together. */
+  total: number;
+  /** What a compaction would free. */
+  compactable: number;
+  /** All history in use, including what a compaction would keep. */
+  history: number;
 }
+
+type SteadyDecision = { reason: string; reassessUsage: number } & (
+  | { kind: 'compact' }
+  | { kind: 'warn'; fallbackStep: string }
+);
 
 /**
- * Applies the rule to a run that would free these bytes.
- * @returns undefined if the run may start
+ * Applies the rule to a run that would free enough otherwise.
+ * @param freed describes the gain
+ * @returns undefined if the run may defragment
  */
-export function explainSteadyFile(
+export function decideOnSteadyFile(
   cluster: ClusterStatus,
   policy: Policy,
-  facts: SteadyFacts,
-  bytes: number,
-): SteadyWarning | undefined {
-  const { member, status, quotaBytes, usage } = facts.fullest;
+  { fullest, now }: SteadyFacts,
+  { total, compactable, history }: Gain,
+  freed: string,
+): SteadyDecision | undefined {
+  const { member, status, quotaBytes, usage } = fullest;
   // The absolute value keeps a clock that was ahead from prolonging the day.
-  const pause = cluster.pauses?.find(
-    ({ memberId, at }) => memberId === member.id && Math.abs(facts.now.getTime() - Date.parse(at)) < DAY_MS,
+  const isDefragmented = cluster.pauses?.some(
+    ({ memberId, at }) => memberId === member.id && Math.abs(now.getTime() - Date.parse(at)) < DAY_MS,
   );
   const neededBytes = 2 * (quotaBytes - status.dbSize);
-  if (bytes >= neededBytes || pause === undefined) return undefined;
-  if (!isCompactionWorking(cluster) || isGrowing(cluster, facts, pause)) return undefined;
+  if (total >= neededBytes || !isDefragmented || !isKubeApiserverCompacting(cluster)) return undefined;
+
+  const room = quotaBytes - status.dbSizeInUse;
+  // Each byte of new history lowers the needed gain by two, and adds one to the gain. It also takes one from the room.
+  const toNextDecision = Math.min(
+    (neededBytes - total) / 3,
+    history < room ? (room - history) / 2 : Infinity,
+  );
+  const reassessUsage = usage + Math.min(GROWTH, toNextDecision / quotaBytes);
+  if (history >= room && compactable >= policy.defrag.minReclaimBytes) {
+    const sizes = `about ${formatMebibytes(history)} of history leave ${formatMebibytes(room)} for writes`;
+    const reason = `${formatQuotaUsage(fullest)}, and ${sizes}. The run only compacts, because of the 24-hour rule`;
+    return { kind: 'compact', reason, reassessUsage };
+  }
   return {
+    kind: 'warn',
     reason:
-      `a second defragmentation within 24 hours must free ${formatMebibytes(neededBytes)}, twice the room below the quota, ` +
-      'because new writes reuse free pages anyway',
+      `${freed}, but a second defragmentation within 24 hours must free ${formatMebibytes(neededBytes)}, twice the room ` +
+      'below the quota, because new writes reuse free pages anyway',
     // If a burst has ended, a run frees the space for good.
     fallbackStep:
       'Before you delete objects, start a run. If the file soon regains its size, ' +
       `see what uses the space with ${formatUsageCommand(policy)}, or ${RAISE_QUOTA}.`,
-    // Each byte of growth lowers the needed gain by two, and adds one to the gain if it is history.
-    reassessUsage: usage + Math.min(GROWTH, (neededBytes - bytes) / 3 / quotaBytes),
+    reassessUsage,
   };
-}
-
-/** kube-apiserver writes its key even if its compactions fail, and the key stays if it stops compacting. */
-const isCompactionWorking = ({ compactRevKey: key, compactRevision = -1 }: ClusterStatus): boolean =>
-  key.kind === 'known' && key.value <= compactRevision && compactRevision <= key.modRevision;
-
-/** Whether the file has outgrown its steady size. It can then reach the quota before the next check or compaction. */
-function isGrowing(
-  { compactRevKey: key, revision }: ClusterStatus,
-  { fullest: { status, quotaBytes }, now, past }: SteadyFacts,
-  pause: Pause,
-): boolean {
-  const limit = (past?.fileBytes ?? 0) + GROWTH * quotaBytes;
-  // With node disks, a backup can be outdated: it is days old, or its file is smaller than the data that was defragmented since.
-  if (past !== undefined && limit > pause.bytes) {
-    if (status.dbSize > limit) return true;
-    if (now.getTime() - past.at.getTime() < DAY_MS) return false;
-  }
-  // That leaves the revisions. They show the start of a burst, but also each batch of a periodic job.
-  return key.kind === 'known' && revision - key.modRevision > 2 * (key.modRevision - key.value);
 }

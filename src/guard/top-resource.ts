@@ -1,11 +1,11 @@
-import { isMostlyLeases, LEASES_ADVICE, listGroups, OTHER_KEYS } from '../bolt/usage/usage.ts';
-import type { FullestMember } from '../run/plan/quota.ts';
+import { isMostlyLeases, LEASES_ADVICE, OTHER, OTHER_KEYS } from '../bolt/usage/usage.ts';
 import { formatBytes, formatDuration } from '../util/format.ts';
 import type { Census } from './census.ts';
-import type { PastBackup, Space } from './estimate.ts';
+import { findFigures, type PastBackup, type Sample, type Space } from './estimate.ts';
+import type { Growth } from './growth.ts';
 
 /** What fills a database, for the warning and the metrics. What is not known is left out. */
-export interface TopResource {
+export interface TopResource extends Growth {
   /** The resource or the key prefix that takes the most space, or `(etcd leases)`. */
   resource: string;
   /** The same as `resource`, if that is a key prefix. */
@@ -15,46 +15,30 @@ export interface TopResource {
   count: number;
   /** The change of `count` since the last backup. */
   growth?: number | undefined;
-  /** The change of the bytes in use since the last backup. */
-  growthBytes?: number | undefined;
-  /** The time until the quota is reached, at the growth rate since the last backup. */
-  secondsUntilQuota?: number | undefined;
   usualCause?: string | undefined;
 }
 
-/** Finds the live data that takes the most space. */
+/** Finds the live data that takes the most space; undefined if the sample leaves that open. */
 export async function findTopResource(
   census: Census,
-  sizes: Space['liveByGroup'],
-  { status, quotaBytes }: FullestMember,
+  { liveByGroup, unexplained }: Space,
+  sample: Sample | undefined,
   past: PastBackup | undefined,
-  now: Date,
 ): Promise<TopResource | undefined> {
-  const largest = await findLargestGroup(census, sizes, past?.usage);
-  if (largest === undefined) return undefined;
-  const growthBytes = past?.inUse === undefined ? undefined : status.dbSizeInUse - past.inUse;
-  const seconds = past === undefined ? 0 : (now.getTime() - past.at.getTime()) / 1000;
-  const pace = (growthBytes ?? 0) / seconds;
-  return {
-    ...largest,
-    growthBytes,
-    // Free pages are used before the file grows.
-    secondsUntilQuota:
-      pace > 0 ? Math.max(0, Math.round((quotaBytes - status.dbSizeInUse) / pace)) : undefined,
-  };
-}
-
-async function findLargestGroup(
-  census: Census,
-  sizes: Space['liveByGroup'],
-  usage: PastBackup['usage'],
-): Promise<TopResource | undefined> {
-  const [[resource, bytes] = ['', 0]] = [...sizes].toSorted(([, a], [, b]) => b - a);
+  const usage = past?.usage;
+  const [[resource, bytes] = ['', 0]] = [...liveByGroup].toSorted(([, a], [, b]) => b - a);
   if (usage?.leases && isMostlyLeases(usage) && usage.leases.bytes > bytes)
     return { resource: '(etcd leases)', count: usage.leases.count, usualCause: LEASES_ADVICE };
   const count = census.byGroup.get(resource);
   if (count === undefined) return undefined;
-  const growth = usage && count - (listGroups(usage).find((group) => group.resource === resource)?.keys ?? 0);
+  const countNewKeys = (group: string): number =>
+    (census.byGroup.get(group) ?? 0) - (findFigures(past, group)?.keys ?? 0);
+  // A compaction can interrupt the sample. The size of the new keys that it has left out is then a guess.
+  const guessed = [...census.byGroup.keys()].filter(
+    (group) => group !== OTHER && !sample?.groups.has(group) && countNewKeys(group) > 0,
+  );
+  if (guessed.includes(resource) || (guessed.length > 0 && unexplained >= bytes)) return undefined;
+  const growth = usage && countNewKeys(resource);
   if (census.byPrefix.has(resource)) return { resource, prefix: resource, count, growth };
   if (resource === OTHER_KEYS) {
     const found = await census.findNewPrefix();
@@ -66,20 +50,18 @@ async function findLargestGroup(
 
 /** What fills the database. */
 export function describeTopResource({ resource, namespace, count, growth, ...more }: TopResource): string {
-  const { growthBytes = -1, secondsUntilQuota, usualCause: cause } = more;
+  const { growthBytes = 0, secondsUntilQuota, usualCause: cause } = more;
   const facts = [
     `${count} ${more.prefix === undefined ? '' : 'keys with the prefix '}${resource}${namespace === undefined ? '' : `, most of them in the namespace ${namespace}`}`,
     growth !== undefined && `${Math.abs(growth)} ${growth < 0 ? 'fewer' : 'more'} than in the last backup`,
-    growthBytes >= 0 && `${formatBytes(growthBytes)} more in use since then`,
+    growthBytes > 0 && `${formatBytes(growthBytes)} more in use since then`,
     secondsUntilQuota !== undefined && `the quota is reached in about ${formatDuration(secondsUntilQuota)}`,
     cause !== undefined && `usual cause: ${cause}`,
   ];
   return facts.filter((fact) => fact !== false).join('; ');
 }
 
-// What usually fills a database with objects of a resource, and what to do about it.
-// Each of these was reported by others: kyverno#8974, karpenter#2071, argo-cd#15659, cert-manager#4846, cilium#23970,
-// helm#2081, agent-sandbox#1551.
+/** What usually fills a database with objects of a resource, and what to do about it. */
 const CAUSES: readonly { resource: RegExp; cause: string }[] = [
   {
     resource: /^events(\.|$)/,

@@ -26,6 +26,8 @@ export interface RunContext {
   isRescue: boolean;
   /** True if that was `guard --every`, as in the static pod. */
   isGuardLoop?: boolean;
+  /** True for the second run of a process, after NOSPACE has begun during the first. */
+  isRepeat?: boolean;
   /** The lock that `guard` has taken for this run at NOSPACE. */
   roleLock?: RoleLock | undefined;
 }

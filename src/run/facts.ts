@@ -155,7 +155,7 @@ export function listGrownFiles({ clusterStatus, members }: RunState) {
 }
 
 function getReclaimedBytes({ id, before, after }: MemberReport, state: RunState): number {
-  const size = state.members.get(id)?.dbSizeAfter ?? after?.dbSize;
+  const size = after?.dbSize ?? state.members.get(id)?.dbSizeAfter;
   return before === undefined || size === undefined ? 0 : Math.max(0, before.dbSize - size);
 }
 

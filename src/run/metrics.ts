@@ -1,6 +1,7 @@
 import { OTHER, type Usage } from '../bolt/usage/usage.ts';
 import type { Code } from '../codes.ts';
 import { EXIT } from '../errors.ts';
+import { USAGE_METRICS } from '../sinks/metrics.ts';
 import type { Metric, Value } from '../sinks/prometheus.ts';
 import { STEP_NAMES, STEP_STATUSES } from './plan/steps.ts';
 import type { MemberReport, Sizes } from './facts.ts';
@@ -118,6 +119,12 @@ export const RUN_METRICS: readonly Metric<Report>[] = [
     help: 'Size at which the member raises NOSPACE.',
     values: mapMembers(({ quotaBytes }) => quotaBytes),
   },
+  ...USAGE_METRICS.map(
+    (metric): Metric<Report> => ({
+      ...metric,
+      values: (report, now) => metric.values(computeUsage(report), now),
+    }),
+  ),
   {
     name: 'member_unavailable_seconds',
     help: 'How long the member did not respond during its defragmentation.',
@@ -222,6 +229,15 @@ function mapMemberSizes(which: keyof Sizes): Metric<Report>['values'] {
       [member.before?.[which], { member: toMemberLabel(member), when: 'before' }],
       [member.after?.[which], { member: toMemberLabel(member), when: 'after' }],
     ]);
+}
+
+/** The quota usage at the end of the run; 0 without a quota. */
+function computeUsage({ members, warningCodes }: Report): number | undefined {
+  const usages = members.flatMap(({ role, after, quotaBytes = Infinity }) =>
+    after && role !== 'learner' ? after.dbSize / quotaBytes : [],
+  );
+  if (usages.length === 0) return undefined;
+  return Math.max(...usages) || (warningCodes.includes('quota-unknown') ? undefined : 0);
 }
 
 function listObjectCounts({ byResource, total }: NonNullable<Report['objects']>): Value[] {

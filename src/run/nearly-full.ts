@@ -2,7 +2,8 @@ import type { Config } from '../config/config.ts';
 import { formatPercent } from '../util/format.ts';
 import type { RunContext } from './context.ts';
 import { isStopped } from './facts.ts';
-import { explainDeletion, listSettingAdvice } from './plan/advice.ts';
+import { adviseOnRecentDeletion, explainDeletion, listSettingAdvice } from './plan/advice.ts';
+import { WITHHELD } from './plan/defragment.ts';
 import {
   adviseOnQuota,
   findFullestMember,
@@ -26,7 +27,7 @@ export function findNearlyFullAdvice({ error, steps, warnings, warningCodes }: R
 
 /** Warns of a file that stays nearly full, unless a step has done so. Call this after the final sizes were recorded. */
 export function warnIfStillFull(config: Config, { isRescue, recorder }: RunContext): void {
-  const { clusterStatus, membersAfter: members, ended, steps, warnings } = recorder.state;
+  const { clusterStatus, membersAfter: members, ended, steps, usage, warnings } = recorder.state;
   if (config.isBackupOnly || !clusterStatus || !members) return;
   if (warnings.some(({ code }) => code === 'quota-nearly-full')) return;
   const cluster = { ...clusterStatus, members };
@@ -35,17 +36,21 @@ export function warnIfStillFull(config: Config, { isRescue, recorder }: RunConte
   // A rescue can succeed and still free too little.
   const isAboveGuard = isRescue && steps.disarm?.status === 'skipped' && (fullest?.usage ?? 0) >= quotaUsage;
   if (fullest === undefined || (fullest.usage < TARGET_USAGE && !isAboveGuard)) return;
-  const advice = isUnfinished(ended, steps)
-    ? ["Follow the advice of this run's error first"]
-    : [
-        `See what uses the space with ${formatUsageCommand(config)}`,
-        ...listSettingAdvice(cluster, config),
-        `If it is live data, delete objects, or ${adviseOnQuota(config)}`,
-        explainDeletion(cluster),
-      ];
   const threshold = isAboveGuard ? `, and GUARD_QUOTA_USAGE is ${formatPercent(quotaUsage)}` : '';
-  recorder.warn(
-    'quota-nearly-full',
-    `etcd is still nearly full: ${formatQuotaUsage(fullest)}${threshold}. ${advice.join('. ')}`,
-  );
+  const warn = (problem: string, advice: string): void =>
+    recorder.warn('quota-nearly-full', `${problem}. ${advice}`);
+  const stillFull = `etcd is still nearly full: ${formatQuotaUsage(fullest)}${threshold}`;
+  if (isUnfinished(ended, steps)) return warn(stillFull, "Follow the advice of this run's error first");
+  if (config.defrag.isWithheld && steps.disarm?.status === 'skipped')
+    return warn(
+      `${WITHHELD}: ${formatQuotaUsage(fullest)}`,
+      `See which keys are written most with ${formatUsageCommand(config)}, and slow down their clients. If this load is normal, ${adviseOnQuota(config)}`,
+    );
+  const onLiveData = [
+    `See what uses the space with ${formatUsageCommand(config)}`,
+    ...listSettingAdvice(cluster, config),
+    `If it is live data, delete objects, or ${adviseOnQuota(config)}`,
+    explainDeletion(cluster),
+  ];
+  warn(stillFull, adviseOnRecentDeletion(cluster, clusterStatus, config, usage) ?? onLiveData.join('. '));
 }

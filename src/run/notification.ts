@@ -2,38 +2,42 @@ import { constants } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Code, explainCode } from '../codes.ts';
 import { EXIT } from '../errors.ts';
-import type { ClusterStatus } from '../etcd/types.ts';
 import type { Notification } from '../sinks/notify.ts';
 import { openRegular } from '../util/bounded.ts';
 import { stringifyJson } from '../util/format.ts';
 import { findNearlyFullAdvice } from './nearly-full.ts';
-import { filterAlarms } from './plan/health.ts';
 import type { Report } from './report.ts';
 import { findCause, splitAdvice } from './summary.ts';
 
 // The short forms of a report: for a chat, and for kubelet.
 
 const AT_NOSPACE = 'Start a run, which frees space and disarms NOSPACE.';
+const FIND_CAUSE = 'See whether live data or history has filled etcd with etcd-upkeep usage.';
 
-export function toNotification(report: Report, command: string, clusterStatus?: ClusterStatus): Notification {
+/** Whether the run has found an outage, even if it has ended it. */
+export const hasMetNoSpace = ({ steps, warningCodes }: Report): boolean =>
+  steps.disarm.status === 'done' || warningCodes.includes('etcd-nospace');
+
+export function toNotification(report: Report, command: string): Notification {
   const { cluster, summary, exitCode, copy, suspectedLosses = [] } = report;
   // Runs repeat a loss until its backup is released. Hourly backups would do that too often.
   const index = suspectedLosses.findIndex(({ reason }) => reason !== undefined || command !== 'backup');
   const loss = report.warnings[index]; // the first warnings are those about the losses
   // The backup succeeds, but it may be the only job that sees the outage before the next run.
-  const isFull =
-    command === 'backup' && clusterStatus !== undefined && filterAlarms(clusterStatus, 'NOSPACE').length > 0;
+  const isFull = command === 'backup' && hasMetNoSpace(report);
   const isNearlyFull = report.warningCodes.includes('quota-nearly-full');
   const nextSteps = [
     findNextStep(report) ?? (isFull ? AT_NOSPACE : undefined),
     loss && splitAdvice(loss)[1],
     findNearlyFullAdvice(report),
-  ];
+  ].filter((step) => step !== undefined);
+  if (nextSteps.length === 0 && hasMetNoSpace(report))
+    nextSteps.push(report.steps.disarm.status === 'done' ? FIND_CAUSE : report.steps.disarm.reason);
   return {
     command,
     cluster,
     summary,
-    nextStep: joinSentences(nextSteps.filter((step) => step !== undefined)) || undefined,
+    nextStep: joinSentences(nextSteps) || undefined,
     codes: [
       ...(report.errorCode ? [report.errorCode] : []),
       ...(isFull ? ['etcd-nospace' as const] : []),
@@ -43,7 +47,7 @@ export function toNotification(report: Report, command: string, clusterStatus?: 
     ],
     // If a run finds another one in progress, that one reports. But a skipped backup is missing.
     isProblem:
-      isFull ||
+      hasMetNoSpace(report) ||
       isNearlyFull ||
       loss !== undefined ||
       (exitCode !== EXIT.ok && (exitCode !== EXIT.locked || command === 'backup')) ||

@@ -9,6 +9,7 @@ import { decideCompactionNow } from './plan/compact.ts';
 import type { ChangingStep } from './plan/steps.ts';
 import { Planner } from './planner.ts';
 import { previewRun } from './preview.ts';
+import { needsSecondRun } from './repeat.ts';
 import { warnOfSmallStore } from './space.ts';
 import { backUp } from './steps/backup.ts';
 import { compact, compactEveryMember } from './steps/compact.ts';
@@ -28,7 +29,7 @@ export async function runJob(config: Config, context: RunContext): Promise<void>
   await runWithLock(config, context).catch((error: unknown) => recorder.recordError(error));
   warnIfStillFull(config, context);
   // The lock is released by now: neither the cluster nor another run waits for the second store.
-  if (config.backup.copy) {
+  if (config.backup.copy && !needsSecondRun(config, context)) {
     const { copyToSecondStore } = await import('./steps/copy.ts');
     await recorder.runUnreported('copy', () => copyToSecondStore(config, context));
   }

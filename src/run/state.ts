@@ -39,6 +39,8 @@ export interface RunState extends StepResults {
 /** The results that steps record. */
 export interface StepResults {
   cluster?: { name: string; id?: string };
+  /** True for the second run of a process. */
+  isRepeat?: boolean;
   backup?: BackupReport;
   /** The backup of the lock's holder, for which the command `backup` took none. */
   backupOfOtherRun?: Pick<Manifest, 'name' | 'finishedAt'>;
@@ -48,6 +50,8 @@ export interface StepResults {
   backups?: number;
   objects?: ObjectsReport | undefined;
   forecast?: Forecast;
+  /** The bytes of history that kube-apiserver's clients will write again after a run at NOSPACE. */
+  returningHistoryBytes?: number;
   /** How to write the commands in the advice on a suspected loss. */
   invocation?: Invocation;
   compaction?: CompactionReport;

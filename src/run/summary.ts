@@ -74,7 +74,8 @@ export function summarizeRun(report: RunFacts, state: RunState): string {
   const count = warnings.length === 0 ? '' : `; ${pluralize(warnings.length, 'warning')}`;
   const example =
     named === undefined ? '' : `${warnings.length > 1 ? ', including' : ''}: ${toClause(named, MAX_DETAIL)}`;
-  return `${result}${copyClause}${describeGrownFiles(state)}${lossClause}${count}${example}`.replace(
+  const repeat = state.isRepeat ? '; this is a second run, because NOSPACE began during the first' : '';
+  return `${result}${copyClause}${repeat}${describeGrownFiles(state)}${lossClause}${count}${example}`.replace(
     /\.?$/,
     '.',
   );

@@ -101,6 +101,24 @@ const HARMLESS: Readonly<Record<string, string>> = {
   '|': '¦',
 };
 
+/** People copy these into commands: the names of backups, and the chart's values in our advice. No part after a dot is a top-level domain. */
+const COPIED_NAMES = [
+  String.raw`\dZ-\d+.db(?:.zst)?(?:.age)?`,
+  'backup(?:.copy)?.keep(?:Last|Hourly|Daily|Weekly|Monthly)',
+  'backup.(?:ageRecipients|hostPath|lossApplications|lossThreshold|s3.existingSecret)',
+  'defrag.maxPause',
+  'drill.(?:image|kubernetes.(?:image|encryptionConfig))',
+  'etcd.(?:dataDir|quotaBytes|tls.existingSecret)',
+  'networkPolicy.credentials',
+  'podSecurityContext.fsGroupChangePolicy',
+  'securityContext.capabilities',
+  'serviceAccount.annotations',
+];
+const COPIED_NAME = new RegExp(
+  String.raw`(?:${COPIED_NAMES.join('|').replaceAll('.', String.raw`\[\.\]`)})(?![\p{L}\p{N}-])`,
+  'gu',
+);
+
 /** Returns one line that mentions nobody and contains no link. Addresses look like `https[:]//example[.]com`. */
 function toPlainText(text: string, maxLength: number): string {
   const plain = escapeControls(shortenText(text, maxLength).normalize('NFKC'))
@@ -110,10 +128,7 @@ function toPlainText(text: string, maxLength: number): string {
     .replaceAll(/:(?=[/\\])|(?<=\b(?:mailto|tel|sms|xmpp)):(?=\S)/gi, '[:]')
     // Numbers and versions keep their dots, except for the last dot of an IPv4 address.
     .replaceAll(/[.。](?=[\p{L}\p{So}_])|(?<=\p{L}|\d\.\d+\.\d+)\.(?=\d)/gu, '[.]')
-    // People copy the names of backups into commands. None of these suffixes is a top-level domain.
-    .replaceAll(/\dZ-\d+\[\.\]db(?:\[\.\]zst)?(?:\[\.\]age)?(?![\p{L}\p{N}-])/gu, (name) =>
-      name.replaceAll('[.]', '.'),
-    )
+    .replaceAll(COPIED_NAME, (name) => name.replaceAll('[.]', '.'))
     // Before a parenthesis, the brackets from above would be the text of a Markdown link.
     .replaceAll('](', '] (');
   return shortenText(plain, maxLength);

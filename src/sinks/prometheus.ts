@@ -18,7 +18,7 @@ export interface Metric<Subject> {
   readonly values: (subject: Subject, now: number) => readonly Value[];
 }
 
-const PREFIX = 'etcd_upkeep_';
+export const PREFIX = 'etcd_upkeep_';
 
 /** Creates gauges from a subject's metrics, all with the label `cluster`. Metrics without a value are left out. */
 export function buildGauges<Subject>(
@@ -44,18 +44,19 @@ const escapeLabels = (labels: Readonly<Record<string, string>>): Record<string, 
   Object.fromEntries(Object.entries(labels).map(([label, text]) => [label, escapeControls(text)]));
 
 /**
- * Pushes metrics into a group of the Pushgateway. With POST, which keeps the metrics that are not pushed: a failed run must
- * not erase the last success (prometheus/pushgateway, README, "API").
+ * Pushes metrics into a group of the Pushgateway. POST keeps the metrics that are not pushed: a failed run must not erase the
+ * last success. PUT replaces the group (prometheus/pushgateway, README, "API").
  */
 export async function pushMetrics(
   gateway: URL,
   registry: Registry,
-  { job, cluster }: Record<'job' | 'cluster', string>,
+  { job, cluster, isComplete }: { job: string; cluster: string; isComplete?: boolean },
   options: PostOptions,
 ): Promise<void> {
   const url = new URL(gateway);
   url.pathname = `${gateway.pathname.replace(/\/+$/, '')}/metrics/job/${job}/cluster/${encodeURIComponent(cluster)}`;
-  await post({ url, body: await registry.metrics(), contentType: registry.contentType }, options);
+  const message = { url, body: await registry.metrics(), contentType: registry.contentType };
+  await post({ ...message, ...(isComplete && { method: 'PUT' }) }, options);
 }
 
 /** Readable by all, because node_exporter runs as another user. */

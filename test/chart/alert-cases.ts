@@ -169,35 +169,10 @@ const backupSucceeded = (at: string): Series => ({
   [cronJob('status_last_successful_time', BACKUP)]: at,
 });
 
-/** A node's last run, which ended at the given second with files at these percentages of their quota. */
-function leftFiles(
-  node: string,
-  end: number,
-  percents: number[],
-  { succeeded: at = end, when = 'after' } = {},
-): Series {
-  const on = `,instance="${node}"`;
-  const sizes = percents.flatMap((percent, index) => [
-    [run('member_db_size_bytes', `${on},member="m${index}",when="before"`), always(99e7)],
-    [run('member_db_size_bytes', `${on},member="m${index}",when="${when}"`), always(percent * 1e7)],
-    [run('member_quota_bytes', `${on},member="m${index}"`), always(1e9)],
-  ]);
-  return {
-    ...Object.fromEntries(sizes),
-    [ended(on)]: always(end),
-    [success(on)]: always(at),
-    [run('step_status', `${on},step="inspect",status="done"`)]: always(1),
-  };
-}
-/** A later run on that node could not reach etcd. */
-const unreachable = (node: string, end: number): Series => ({
-  [ended(`,instance="${node}"`)]: always(end),
-  [run('step_status', `,instance="${node}",step="inspect",status="done"`)]: always(0),
-});
-/** A node's guard has warned of this usage at the given seconds. */
-const warned = (node: string, usage: number, at = ON_TIME): Series => ({
-  [run('guard_quota_usage_ratio', `,instance="${node}",member="m1"`)]: always(usage),
-  [run('guard_warning_timestamp_seconds', `,instance="${node}"`)]: at,
+/** A run or a check has reported this usage at the given second. */
+const sawUsage = (reporter: string, at: number, usage: number): Series => ({
+  [run('quota_usage_ratio', `,instance="${reporter}"`)]: always(usage),
+  [run('quota_usage_timestamp_seconds', `,instance="${reporter}"`)]: always(at),
 });
 
 const fires = (series: Series, at: string, ...firing: Case['firing']): Case => ({ series, at, firing });
@@ -337,57 +312,25 @@ export const CASES: Record<string, Record<string, Case>> = {
     ),
   },
   EtcdUpkeepNearlyFull: {
-    'when the run left one file at 90 %': fires(leftFiles('n1', 60, [50, 90, 50]), '30m', critical(A)),
-    'also if that run failed, and an older one succeeded elsewhere': fires(
-      { ...leftFiles('n1', 120, [99], { succeeded: 0 }), ...leftFiles('n2', 60, [50]) },
+    'when the newest report has 90 %': fires(
+      { ...sawUsage('n1', 60, 0.5), ...sawUsage('n2', 120, 0.9) },
       '30m',
       critical(A),
     ),
-    'also if the run ended before it read the sizes again': fires(
-      leftFiles('n1', 60, [95], { when: 'before' }),
+    'for as long as nothing reports': fires(sawUsage('n1', 60, 1.01), '30h', critical(A)),
+    'once for several nodes': fires(
+      { ...sawUsage('n1', 60, 0.95), ...sawUsage('n2', 60, 0.96) },
       '30m',
       critical(A),
     ),
-    'also after a run on another node that could not reach etcd': fires(
-      { ...leftFiles('n1', 60, [95]), ...leftFiles('n2', 0, [50]), ...unreachable('n2', 120) },
-      '30m',
-      critical(A),
-    ),
-    'while the guard warns after a good run': fires(
-      { ...leftFiles('n1', 60, [50]), ...warned('n1', 0.9) },
-      '5h',
-      critical(A),
-    ),
-    'while the guard warns before the first run': fires(warned('n1', 0.95), '30m', critical(A)),
-    'once for several nodes and both sources': fires(
-      { ...leftFiles('n1', 60, [95]), ...warned('n1', 0.96), ...warned('n2', 0.97) },
-      '30m',
-      critical(A),
-    ),
-    'not after a run that has freed the space': quiet(leftFiles('n1', 60, [89.9, 50, 50]), '30m'),
-    "not for another node's older run": quiet(
-      { ...leftFiles('n1', 60, [95]), ...leftFiles('n2', 120, [50]) },
+    'not below 90 %': quiet(sawUsage('n1', 60, 0.899), '30m'),
+    "not for another node's older report": quiet(
+      { ...sawUsage('n1', 60, 0.95), ...sawUsage('n2', 120, 0.5) },
       '30m',
     ),
-    'not for the old sizes of a run that could not reach etcd': quiet(
-      { ...leftFiles('n1', 0, [95]), ...unreachable('n1', 120), ...leftFiles('n2', 60, [50]) },
+    'not after the quota was turned off': quiet(
+      { ...sawUsage('n1', 60, 0.95), ...sawUsage('n2', 120, 0) },
       '30m',
-    ),
-    'not for a warning from before the run': quiet(
-      { ...warned('n1', 0.95, always(60)), ...leftFiles('n2', 120, [50]) },
-      '30m',
-    ),
-    'not for a warning that the guard no longer repeats': quiet(
-      { ...leftFiles('n1', 0, [50]), ...warned('n1', 0.95, always(60)) },
-      '55m',
-    ),
-    "not for another node's older warning": quiet(
-      { ...warned('n1', 0.95, always(0)), ...warned('n2', 0.85) },
-      '30m',
-    ),
-    'not for the warnings of a lower threshold': quiet(
-      { ...leftFiles('n1', 60, [60]), ...warned('n1', 0.6) },
-      '5h',
     ),
   },
   EtcdUpkeepRunSlow: {

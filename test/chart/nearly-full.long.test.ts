@@ -45,7 +45,7 @@ for (const kind of ['a Pushgateway', 'the textfiles of three nodes'])
 
     /** Starts a command on a node, and expects the alert's state after Prometheus has seen its metrics. */
     async function expect(isFiring: boolean, node: number, command: string, extra = {}) {
-      await cluster.etcdctl('put', '/registry/leases/last', 'x');
+      await cluster.etcdctl('put', '/registry/leases/last', 'x').catch(() => undefined); // fails at NOSPACE
       const own = { CLUSTER_NAME: 'prod', BACKUP_STORE: `${env.BACKUP_STORE}-${node}`, ...nodes[node] };
       const result = await runJob({ ...env, ...own, ...extra }, { args: [command] });
       const ended = Date.now() / 1000;
@@ -94,10 +94,28 @@ for (const kind of ['a Pushgateway', 'the textfiles of three nodes'])
       assert.equal((await expect(true, 2, 'run', cutOff)).code, 3);
     });
 
-    await t.test('a higher quota and the next run resolve it', async () => {
-      assert.ok((await readUsage()) > 0.9);
-      await expect(true, 0, 'guard', WARNS_ONLY);
-      await raiseQuota(cluster, 1.5);
-      await expect(false, 1, 'run');
+    await t.test('it fires at NOSPACE, and a check that cannot reach etcd changes nothing', async () => {
+      await floodUntilFull(cluster);
+      await expect(true, 1, 'guard', { BACKUP_STORE: '/dev/null/backups' });
+      assert.equal((await expect(true, 1, 'guard', cutOff)).code, 3);
+      await expect(true, 0, 'run');
+    });
+
+    await t.test(
+      'after a higher quota, the next check resolves it, and an older report does not return',
+      async () => {
+        assert.ok((await readUsage()) > 0.9);
+        await raiseQuota(cluster, 2);
+        assert.equal((await expect(false, 1, 'guard')).report, undefined);
+        await expect(false, 0, 'guard', cutOff);
+      },
+    );
+
+    await t.test('after the quota is turned off, the next check or run resolves it', async () => {
+      await raiseQuota(cluster, -1);
+      for (const command of ['guard', 'run']) {
+        await expect(true, 0, 'guard', { ...WARNS_ONLY, QUOTA_BYTES: String(QUOTA) });
+        await expect(false, 2, command);
+      }
     });
   });

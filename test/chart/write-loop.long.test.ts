@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { type ApiServer, startApiServer } from '../support/kubernetes/apiserver.ts';
 import { runJob } from '../support/process/run-job.ts';
-import { hasMessage } from '../support/run/log-lines.ts';
+import { isNearlyFullWarning } from '../support/run/log-lines.ts';
 import { startWebhook } from '../support/run/webhook.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { MIB } from '../support/util/units.ts';
@@ -43,7 +43,7 @@ test('the guard names the ConfigMap that a client keeps writing, and its advice 
 
     const { lines, stdout } = await guard();
     t.diagnostic(stdout);
-    const warning = lines.find(hasMessage('a database is nearly full, and a run would not help'));
+    const warning = lines.find(isNearlyFullWarning);
     assert.partialDeepStrictEqual(warning, { rewrittenKeys: [{ key: KEY }] }, stdout);
     const [{ text } = assert.fail()] = webhook.take();
     t.diagnostic(text);

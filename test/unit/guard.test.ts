@@ -8,6 +8,7 @@ import { decideRescue, decideOnProbe, toRescueConfig } from '../../src/guard/dec
 import { estimateSpace, type PastBackup } from '../../src/guard/estimate.ts';
 import { Backoff } from '../../src/guard/backoff.ts';
 import { findFullestMember } from '../../src/run/plan/quota.ts';
+import { decideDefragmentation } from '../../src/run/plan/defragment.ts';
 import { findProblems } from '../../src/run/plan/health.ts';
 import { formatBackupName } from '../../src/backup/catalog.ts';
 import { readLastRescue } from '../../src/guard/assess.ts';
@@ -172,30 +173,30 @@ test('within a day of a defragmentation under kube-apiserver, a run must free tw
   });
 });
 
-test('the 24-hour rule does not apply to a file that has outgrown its backup or, without a current one, during a burst', () => {
-  const rows: [backupMib: number | undefined, revision: number, kind: string, days?: number][] = [
-    [930, 300, 'warn'],
-    [911, 300, 'warn'],
-    [909, 300, 'run'],
-    [930, 1000, 'warn', 0.99], // a periodic load
-    [930, 1000, 'run', 1],
-    [800, 300, 'warn'], // another node's outdated backup
-    [800, 401, 'run'],
-    [960, 300, 'warn', 3], // the backup of an earlier incident
-    [960, 401, 'run', 3],
-    [909, 300, 'run', 3],
-    [undefined, 400, 'warn'],
-    [undefined, 401, 'run'],
-  ];
-  for (const [mib, revision, kind, days = 0] of rows) {
-    const at = new Date(NOW.getTime() - days * 24 * HOUR);
-    const facts = { past: mib && { at, fileBytes: mib * MIB } };
-    assert.equal(
-      rescue(steady(0.93, { revision }), 40, facts).kind,
-      kind,
-      `${mib} MiB, revision ${revision}`,
-    );
-  }
+test('the 24-hour rule allows a compaction if the history is at least as large as the room, and enough of it can go', () => {
+  const decide = (mib: number, historyMib: number, cluster = steady(0.85)) =>
+    rescue(cluster, undefined, {
+      estimate: { bytes: mib * MIB, historyBytes: historyMib * MIB, includesHistory: true, basis: 'x' },
+    }).kind;
+  assert.deepEqual(
+    [
+      decide(32, 150),
+      decide(32, 149),
+      decide(31, 500),
+      decide(300, 500),
+      decide(32, 150, steady(0.85, { hours: 24 })),
+    ],
+    ['compact', 'warn', 'warn', 'run', 'run'],
+  );
+});
+
+test('a run that only compacts still defragments if it finds NOSPACE', () => {
+  const policy = loadPolicy();
+  const withheld = { ...policy, defrag: { ...policy.defrag, isWithheld: true } };
+  const decisions = [filled(0.9), filled(1, nospace)].map(
+    (cluster) => decideDefragmentation(cluster, withheld, []).do,
+  );
+  assert.deepEqual(decisions, [false, true]);
 });
 
 test('a warning says that the gain is missing only if that is its reason', () => {

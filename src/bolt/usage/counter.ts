@@ -162,6 +162,7 @@ function buildUsage(counting: Counting, items: number): Usage {
   const kubernetesPrefixes = groups.prefixes.listKubernetesPrefixes();
   const byResource = computeFigures(columns, keyIds.getCount(), getResourceNumber, groups.resourceBytes);
   const byNamespace = computeFigures(columns, keyIds.getCount(), getNamespaceNumber, groups.namespaceBytes);
+  const deletedBytes = estimateDeletedBytes(counting, byResource);
   const usage: Usage = {
     total: sumFigures(byResource),
     resources: sumByName(groups.resources, byResource).map(([resource, figures]) => ({
@@ -177,8 +178,25 @@ function buildUsage(counting: Counting, items: number): Usage {
     objectPrefix,
     prefixes: listPrefixes(counting),
     ...(kubernetesPrefixes.length > 0 && { kubernetesPrefixes }),
+    ...(deletedBytes > 0 && { deletedBytes }),
   };
   return limitUsage(usage, items);
+}
+
+/** No column has the bytes of a key's history, so each earlier value counts with the mean size of those of its resource. */
+function estimateDeletedBytes({ keyIds, columns }: Counting, byResource: readonly UsageFigures[]): number {
+  const deleted = byResource.map(() => ({ keys: 0, values: 0 }));
+  for (let keyId = 0; keyId < keyIds.getCount(); keyId += 1) {
+    const revisions = getRevisionCount(columns, keyId);
+    const sum = deleted[getResourceNumber(getGroup(columns, keyId))];
+    if (sum === undefined || revisions === 0 || getValueLength(columns, keyId) >= 0) continue;
+    sum.keys += 1;
+    sum.values += revisions - 1;
+  }
+  return byResource.reduce((total, { keys, revisions, historyBytes }, number) => {
+    const { keys: tombstones = 0, values = 0 } = deleted[number] ?? {};
+    return total + Math.round((historyBytes * values) / Math.max(1, revisions - keys - tombstones));
+  }, 0);
 }
 
 function listPrefixes({ keyIds, columns, groups }: Counting): NonNullable<Usage['prefixes']> {

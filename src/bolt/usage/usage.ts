@@ -30,19 +30,28 @@ export interface Usage {
   prefixes?: ({ prefix: string } & UsageFigures)[];
   /** Other prefixes with Kubernetes objects; missing if there are none. */
   kubernetesPrefixes?: string[];
+  /** About how much of the history belongs to deleted keys; missing if none, and in backups of earlier versions. */
+  deletedBytes?: number;
   /** etcd's leases, which are not keys, and the size of their pages. */
   leases?: { count: number; bytes: number };
 }
 
 /** The part of a usage that is needed to compare backups. */
-export type UsageSummary = Pick<Usage, 'total' | 'resources' | 'prefixes' | 'leases'>;
+export type UsageSummary = Pick<Usage, 'total' | 'resources' | 'prefixes' | 'leases' | 'deletedBytes'>;
 
 /** Drops the longest lists, so that the usage of hundreds of backups fits into memory. */
-export const summarizeUsage = ({ total, resources, prefixes, leases }: Usage): UsageSummary => ({
+export const summarizeUsage = ({
+  total,
+  resources,
+  prefixes,
+  leases,
+  deletedBytes,
+}: Usage): UsageSummary => ({
   total,
   resources,
   ...(prefixes && { prefixes }),
   ...(leases && { leases }),
+  ...(deletedBytes && { deletedBytes }),
 });
 
 /** Lists resources and prefixes together, the largest first. `(other keys)` has only the keys without a listed prefix. */

@@ -44,8 +44,10 @@ export class Roles {
     return roles.filter((role): role is OwnRole => prefixes.some((prefix) => role.startsWith(prefix)));
   }
 
-  async add(name: OwnRole): Promise<void> {
-    await this.send(({ rpc }, options) => rpc.addRole(name, options)).catch(ignore('role-exists'));
+  /** @returns false if the role exists already */
+  async add(name: OwnRole): Promise<boolean> {
+    const added = this.send(({ rpc }, options) => rpc.addRole(name, options)).then(() => true);
+    return (await added.catch(ignore('role-exists'))) ?? false;
   }
 
   async delete(role: OwnRole): Promise<void> {
@@ -63,7 +65,7 @@ export class Roles {
 
 const ignore =
   (code: EtcdErrorCode) =>
-  (error: unknown): void => {
+  (error: unknown): undefined => {
     if (!(error instanceof EtcdError) || error.code !== code) throw error;
   };
 

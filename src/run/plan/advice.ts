@@ -6,16 +6,19 @@ import { formatMebibytes, formatPercent, pluralize } from '../../util/format.ts'
 import { explainLaterShortening, getKubeApiserverWindow } from './compact.ts';
 import type { Policy } from './decision.ts';
 import { filterAlarms } from './health.ts';
+import { estimateKeptDeletions } from './history.ts';
 import { createPlan } from './plan.ts';
 import { predictRun } from './predict.ts';
 import {
   adviseOnQuota,
   describeQuotaConflict,
+  findFullestMember,
   formatUsageCommand,
   type FullestMember,
   isTooFullToDisarm,
   NEARLY_FULL_USAGE,
   TARGET_USAGE,
+  THEN_DISARM,
 } from './quota.ts';
 
 // Says what to do about a full database, and which settings keep a run from freeing it: for a run, `check` and the guard.
@@ -80,6 +83,30 @@ export const explainDeletion = ({ compactRevKey }: ClusterStatus): string =>
     ? 'Deleted objects take space until kube-apiserver compacts them: if you delete any, wait ten minutes before the next run'
     : 'Deleted objects take space until they are compacted: a run with COMPACTION_RETENTION=0 removes all history';
 
+/**
+ * The advice for a run that has come too early after a deletion; undefined if deleted objects are not why the file stays large.
+ * @param inspected the cluster at the start of the run, and `usage` what its backup has counted
+ */
+export function adviseOnRecentDeletion(
+  cluster: ClusterStatus,
+  inspected: ClusterStatus,
+  config: Config,
+  usage: Usage | undefined,
+): string | undefined {
+  const fullest = findFullestMember(cluster, config);
+  const kept = fullest ? estimateKeptDeletions(fullest, inspected, usage) : 0;
+  if (!fullest || kept === 0 || fullest.status.dbSizeInUse - kept >= TARGET_USAGE * fullest.quotaBytes)
+    return undefined;
+  const step =
+    cluster.compactRevKey.kind === 'known'
+      ? `Wait ten minutes for kube-apiserver's compaction, and start another run. If clients replace that much all the time, ${adviseOnQuota(config)}`
+      : 'Start a run with COMPACTION_RETENTION=0, which removes all history';
+  const settings = listSettingAdvice(cluster, config);
+  return [`Objects that are already gone still take about ${formatMebibytes(kept)}`, step, ...settings].join(
+    '. ',
+  );
+}
+
 /** What to do about nearly full files that a defragmentation would grow. */
 export const adviseOnGrowth = (cluster: ClusterStatus, config: Config): string =>
   [
@@ -91,8 +118,8 @@ export const adviseOnGrowth = (cluster: ClusterStatus, config: Config): string =
 
 /** What a run at NOSPACE has seen of a member that is still full, or nearly full. */
 export interface FullMember extends FullestMember {
-  /** The size of its file at the start of the run. */
-  sizeBefore: number | undefined;
+  /** The result of `estimateReturningHistory`. */
+  returningBytes: number;
   /** The result of the defragment step for this member. */
   outcome: { defragmented: boolean; code?: Code | undefined } | undefined;
 }
@@ -107,7 +134,7 @@ export function adviseOnFullMember(
   config: Config,
   usage: Usage | undefined,
 ): string {
-  const { member, status, quotaBytes, outcome } = full;
+  const { member, status, quotaBytes, outcome, returningBytes } = full;
   const excess = Math.max(0, status.dbSize - TARGET_USAGE * quotaBytes);
   const conflict = describeQuotaConflict([member], cluster, config);
   const reported = cluster.quotas[member.id];
@@ -128,26 +155,34 @@ export function adviseOnFullMember(
       : undefined,
     explainDisabledDefrag(cluster, config)?.remedy,
     mayGrow ? NO_DEFRAG : undefined,
-    excess > 0
-      ? `The file has to shrink by ${formatMebibytes(excess)}, to below ${formatPercent(TARGET_USAGE)} of the quota`
-      : undefined,
+    describeExcess(full, Math.max(status.dbSize, status.dbSizeInUse + returningBytes)),
+    isTooFullToDisarm(status.dbSize, { kind: 'known', bytes: quotaBytes }) ? THEN_DISARM : undefined,
   ]
     .filter((sentence) => sentence !== undefined)
     .join('. ');
 }
 
+/** @param expectedBytes the size of the file when its history has returned */
+function describeExcess({ status, quotaBytes }: FullMember, expectedBytes: number): string | undefined {
+  const excess = expectedBytes - TARGET_USAGE * quotaBytes;
+  if (excess <= 0) return undefined;
+  const growth = expectedBytes - status.dbSize;
+  const history =
+    growth > 0
+      ? ` with the ${formatMebibytes(growth)} of history that will return if clients keep writing as they did`
+      : '';
+  return `The file has to shrink by ${formatMebibytes(excess)}, to stay below ${formatPercent(TARGET_USAGE)} of the quota${history}`;
+}
+
 /** Undefined unless another run may shrink the file without a deletion. */
-function explainFullFile({ status, quotaBytes, sizeBefore, outcome }: FullMember): string | undefined {
+function explainFullFile({ status, quotaBytes, outcome }: FullMember): string | undefined {
   const { dbSize, dbSizeInUse } = status;
   const isDecided =
     outcome?.defragmented || outcome?.code === 'quota-nearly-full' || outcome?.code === 'step-not-needed';
   const crosses = (usage: number): boolean =>
     dbSizeInUse < usage * quotaBytes && dbSize >= usage * quotaBytes;
-  if (!isDecided && (crosses(TARGET_USAGE) || crosses(NEARLY_FULL_USAGE)))
-    return `A defragmentation frees ${formatMebibytes(dbSize - dbSizeInUse)}: see why the defragment step did not`;
-  return dbSize > 2 * (sizeBefore ?? Infinity)
-    ? 'Most of it was written during this run: run again'
-    : undefined;
+  if (isDecided || !(crosses(TARGET_USAGE) || crosses(NEARLY_FULL_USAGE))) return undefined;
+  return `A defragmentation frees ${formatMebibytes(dbSize - dbSizeInUse)}: see why the defragment step did not`;
 }
 
 /**

@@ -225,6 +225,13 @@ export function explainLaterShortening(cluster: ClusterStatus, policy: Policy): 
 export const getKubeApiserverWindow = ({ compactRevKey: key }: ClusterStatus): number =>
   key.kind === 'known' ? key.modRevision - key.value : 0;
 
+/** kube-apiserver writes its key even if its compactions fail, and the key stays if it stops compacting. */
+export const isKubeApiserverCompacting = ({
+  compactRevKey: key,
+  compactRevision = -1,
+}: ClusterStatus): boolean =>
+  key.kind === 'known' && key.value <= compactRevision && compactRevision <= key.modRevision;
+
 export function listCompactionWarnings(cluster: ClusterStatus, policy: Policy): Diagnostic[] {
   const { enabled, retention } = policy.compaction;
   if (!enabled) return [];

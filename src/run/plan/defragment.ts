@@ -49,9 +49,12 @@ export function decideDefragmentation(
         'To only back up and compact, set DEFRAG_ENABLED=false: the database file then never shrinks',
     );
   }
+  if (defrag.isWithheld && !isAtNoSpace(cluster)) return skip('step-not-needed', WITHHELD);
   const outage = alone ? '. The only voting member is unavailable during defragmentation' : '';
   return proceed(`members that reach a threshold after the compaction, one at a time${outage}`);
 }
+
+export const WITHHELD = 'no second defragmentation within 24 hours, because new writes reuse the freed pages';
 
 /** Why a downgrade is, or may be, in progress. */
 function explainDowngrade({ members, downgrade }: ClusterStatus): string | undefined {

@@ -90,12 +90,12 @@ export function describeQuotaConflict(
     const quota = quotas[member.id];
     if (quota?.kind === 'none') return `${formatMember(member)} has no quota`;
     return quota?.kind === 'known' && quota.bytes !== quotaBytes
-      ? `${formatMember(member)} reports ${quota.bytes}`
+      ? `${formatMember(member)} reports ${formatMebibytes(quota.bytes)}`
       : [];
   });
   if (reports.length === 0) return undefined;
   return (
-    `${QUOTA_SETTING} sets the quota to ${quotaBytes} bytes, but ${reports.join(', ')}. ` +
+    `${QUOTA_SETTING} sets the quota to ${formatMebibytes(quotaBytes)}, but ${reports.join(', ')}. ` +
     'Set QUOTA_BYTES to an empty value, so that runs use the quota of each member'
   );
 }
@@ -105,6 +105,9 @@ export const adviseOnQuota = ({ quotaBytes, etcd }: Pick<Config, 'quotaBytes' | 
   (quotaBytes ?? etcd.quotaFallbackBytes) === undefined
     ? RAISE_QUOTA
     : `${RAISE_QUOTA} and ${QUOTA_SETTING} with it`;
+
+/** NOSPACE survives a deletion and a new quota. */
+export const THEN_DISARM = 'Then start a run, which disarms NOSPACE';
 
 /** How to see what uses the space. `usage` reads a backup or a file. */
 export const formatUsageCommand = ({ backup }: Pick<Policy, 'backup'>): string =>

@@ -32,7 +32,7 @@ import { formatMebibytes } from '../../util/format.ts';
 import { extendRun, type Run } from '../context.ts';
 import type { Gate } from '../gate.ts';
 import { measureSize } from '../measure.ts';
-import { adviseOnGrowth } from '../plan/advice.ts';
+import { adviseOnGrowth, adviseOnRecentDeletion } from '../plan/advice.ts';
 import { refuse, skip } from '../plan/decision.ts';
 import {
   decideMember,
@@ -139,16 +139,19 @@ function pickMembers({ config, expected, recorder }: Defragmentation, cluster: C
 
 /** Warns once of the nearly full members that were left out because their files would grow. */
 function warnOfGrowth(
-  { config, recorder }: Defragmentation,
+  { cluster: inspected, config, recorder }: Defragmentation,
   cluster: ClusterStatus,
   growing: readonly { member: Member; reason: string }[],
 ): Diagnostic | undefined {
   const [first] = growing;
   if (first === undefined) return undefined;
   const names = growing.map(({ member }) => formatMember(member)).join(', ');
+  const advice =
+    adviseOnRecentDeletion(cluster, inspected, config, recorder.state.usage) ??
+    adviseOnGrowth(cluster, config);
   const warning = withCode(
     'quota-nearly-full',
-    `etcd is nearly full, and ${first.reason}. This run did not defragment ${names}. ${adviseOnGrowth(cluster, config)}`,
+    `etcd is nearly full, and ${first.reason}. This run did not defragment ${names}. ${advice}`,
   );
   // At NOSPACE, the disarm step says how full the database is.
   if (filterAlarms(cluster, 'NOSPACE').length === 0) recorder.warnAndLog(warning.code, warning.message);

@@ -22,6 +22,7 @@ import {
   listMembersWithAssumedQuota,
   MAX_USAGE,
   NEARLY_FULL_USAGE,
+  THEN_DISARM,
 } from '../plan/quota.ts';
 import type { StepResult } from '../plan/steps.ts';
 
@@ -62,30 +63,35 @@ export async function disarm(run: Run, gate: Gate): Promise<StepResult> {
   return { status: 'done', reason: 'NOSPACE disarmed, and a write works' };
 }
 
+const hasFilledUp = ({ cluster }: Run): boolean => filterAlarms(cluster, 'NOSPACE').length === 0;
+
+const RUN_AGAIN =
+  'NOSPACE began during this run, which keeps all history that is newer than its backup. Another run can remove that';
+
 function advise(run: Run, now: ClusterStatus, fullest: FullestMember, usage: Usage | undefined): string {
-  const { id } = fullest.member;
-  const sizeBefore = run.cluster.members.find((member) => member.id === id)?.status?.dbSize;
-  const outcome = run.recorder.state.members.get(id);
-  return adviseOnFullMember({ ...fullest, sizeBefore, outcome }, now, run.config, usage);
+  if (hasFilledUp(run)) return RUN_AGAIN;
+  const { members, returningHistoryBytes: returningBytes = 0 } = run.recorder.state;
+  const outcome = members.get(fullest.member.id);
+  return adviseOnFullMember({ ...fullest, returningBytes, outcome }, now, run.config, usage);
 }
 
-const stillFullError = ({ member, status, quotaBytes }: FullestMember, advice: string): Failure =>
+const stillFullError = (fullest: FullestMember, advice: string): Failure =>
   new Failure(
     'refused',
     'etcd-still-full',
-    `NOSPACE was not disarmed: the database of ${formatMember(member)} still uses ${status.dbSize} of ${quotaBytes} bytes. The ` +
-      `cluster refuses writes. ${advice}`,
+    `NOSPACE was not disarmed: ${formatQuotaUsage(fullest)}. The cluster refuses writes. ${advice}`,
   );
 
 /** How long a learner may take to apply a write, and to raise its alarm. */
 const LEARNER_ALARM_MS = 1_000;
 
 async function disarmMembers(
-  { client, config, lock, signal }: Run,
+  run: Run,
   permit: Permit,
   leader: Connection,
   { alarmed, usage }: { alarmed: readonly string[]; usage: Usage | undefined },
 ): Promise<void> {
+  const { client, config, lock, signal } = run;
   try {
     for (const memberId of alarmed) await disarmMember(permit, leader, memberId);
     const isWritable = await lock.touch();
@@ -96,9 +102,12 @@ async function disarmMembers(
     const full = filterAlarms({ alarms }, 'NOSPACE').map(({ memberId }) => memberId);
     const learner = permit.cluster.members.find((member) => member.learner && full.includes(member.id));
     if (isWritable && learner === undefined) return;
+    const remedy = hasFilledUp(run)
+      ? RUN_AGAIN
+      : `${adviseOnSpace(permit.cluster, config, usage)}. ${THEN_DISARM}`;
     const advice =
       learner === undefined
-        ? `${adviseOnSpace(permit.cluster, config, usage)}${adviseOnQuotas(listMembersWithAssumedQuota(permit.cluster, config))}`
+        ? `${remedy}${adviseOnQuotas(listMembersWithAssumedQuota(permit.cluster, config))}`
         : `Learner ${formatMember(learner)} is full. ${adviseOnLearner(learner)}`;
     throw new Failure(
       'step',

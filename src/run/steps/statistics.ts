@@ -17,6 +17,7 @@ import { getVoters } from '../../etcd/types.ts';
 import type { Store } from '../../storage/store.ts';
 import { withAbort } from '../../util/async.ts';
 import type { Run } from '../context.ts';
+import { estimateReturningHistory } from '../plan/history.ts';
 import { listMembersWithAssumedQuota } from '../plan/quota.ts';
 import type { ObjectsReport } from '../state.ts';
 
@@ -35,6 +36,7 @@ export async function collectStatistics(run: Run): Promise<void> {
   });
   await tryOrWarn(run, 'earlier backups were not read, so there is no forecast', async (signal) => {
     const manifests = await readOwnManifests(run, signal);
+    recorder.record({ returningHistoryBytes: estimateReturningHistory(cluster, manifests) });
     const quotas = getVoters(cluster).flatMap(({ id }) => recorder.state.quotas.get(id) ?? []);
     // The days until an assumed quota would be a guess.
     if (quotas.length === 0 && listMembersWithAssumedQuota(cluster, config).length > 0) return;

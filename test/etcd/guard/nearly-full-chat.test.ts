@@ -62,7 +62,7 @@ test('with one member, the guard does not say that a run would not help, and a r
   await using full = await startNearlyFull(LARGE, 0.4, 0.88, { size: 1 });
   await using hook = await startWebhook();
   const { lines } = await runJob({ ...full.env, ...hook.env }, { args: ['guard'] });
-  assert.ok(lines.some(({ msg }) => msg === 'a database is nearly full, and a run would not help'));
+  assert.ok(lines.some(({ msg }) => msg === 'a database is nearly full, and the guard starts no run'));
   assertMentions(hook.take()[0]?.text, 'the guard starts no run');
   await full.run();
   assert.ok((await full.readUsage()) < 0.45);

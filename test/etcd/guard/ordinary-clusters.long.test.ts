@@ -8,7 +8,7 @@ import { EVENT_BYTES } from '../../support/ordinary/facts.ts';
 import { replay } from '../../support/ordinary/replay.ts';
 import { assertCommandEnded, runCommand, runJson } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
-import { hasMessage } from '../../support/run/log-lines.ts';
+import { isNearlyFullWarning } from '../../support/run/log-lines.ts';
 import { getReport } from '../../support/run/report.ts';
 import { startWebhook } from '../../support/run/webhook.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
@@ -39,7 +39,7 @@ for (const [name, event] of [
       { ...env, ...webhook.env, QUOTA_BYTES },
       { args: ['guard'] },
     );
-    const warning = lines.find(hasMessage('a database is nearly full, and a run would not help'));
+    const warning = lines.find(isNearlyFullWarning);
     assert.deepEqual([code, judge(needed, warning && Object(warning), 0)], [0, undefined], stdout);
     const [{ text } = assert.fail()] = webhook.take();
     t.diagnostic(text);

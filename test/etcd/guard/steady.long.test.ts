@@ -1,23 +1,23 @@
 import assert from 'node:assert/strict';
 import { describe, test, type TestContext } from 'node:test';
-import { STOP_WRITER } from '../../../src/guard/cause.ts';
+import { adviseOnWriter } from '../../../src/guard/cause.ts';
+import { ALWAYS_DEFRAGMENT } from '../../support/etcd/burst.ts';
 import { deleteAll, fill, fillUntilFull } from '../../support/etcd/fill.ts';
 import { raiseQuota } from '../../support/etcd/nearly-full.ts';
 import { QUOTA, type SteadyCluster, startSteadyCluster } from '../../support/etcd/steady.ts';
 import { shiftClock } from '../../support/process/fake-clock.ts';
 import { startJob } from '../../support/process/run-job.ts';
-import { hasMessage } from '../../support/run/log-lines.ts';
+import { hasMessage, isNearlyFullWarning } from '../../support/run/log-lines.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 
 // All sizes are percent of the quota.
 
-const isWarning = hasMessage('a database is nearly full, and a run would not help');
-const ALWAYS_DEFRAGMENT = { DEFRAG_MIN_FRAGMENTATION: '0', DEFRAG_MIN_DB_SIZE: '0' };
-
 /** Checks once, and notes the effect in the test's output. */
 async function check(t: TestContext, steady: SteadyCluster, extra = {}) {
   const result = await steady.start('guard', extra);
-  t.diagnostic(`${result.before.toFixed(1)} to ${result.after.toFixed(1)}, ${result.pauses} pauses`);
+  t.diagnostic(
+    `${result.before.toFixed(1)} to ${result.after.toFixed(1)}, ${result.pauses} pauses, ${result.report ? 1 : 0} runs`,
+  );
   assert.equal(result.code, 0, result.stdout);
   return result;
 }
@@ -31,7 +31,7 @@ async function checkRepeatedly(t: TestContext, steady: SteadyCluster, count: num
     if (isLate) await steady.write(4);
     const result = await check(t, steady);
     if (isLate) await steady.compact();
-    assert.equal(result.lines.some(isWarning), result.pauses === 0, result.stdout);
+    assert.equal(result.lines.some(isNearlyFullWarning), result.pauses === 0, result.stdout);
     pauses.push(result.pauses);
   }
   return pauses;
@@ -115,7 +115,7 @@ describe('a steady file', () => {
       for (const _ of [1, 2]) await steady.compact().then(loop);
       results.push(await check(t, steady, { COMPACTION_RETENTION: '10' }));
     }
-    assert.equal(results[1]?.lines.find(isWarning)?.nextStep, STOP_WRITER);
+    assert.equal(results[1]?.lines.find(isNearlyFullWarning)?.nextStep, adviseOnWriter(true));
   });
 });
 
@@ -198,7 +198,7 @@ describe('if large values do not fit into scattered free pages, the guard acts b
     await addLargeValues(steady);
     const env = { ...steady.env, GUARD_MIN_PAUSE: '30m' };
     await using loop = await startJob(env, { args: ['guard', '--every', '200ms'] });
-    await loop.waitForLine((line) => isWarning(line) || line.msg === 'starting a run');
+    await loop.waitForLine((line) => isNearlyFullWarning(line) || line.msg === 'starting a run');
     while (!loop.lines.some(hasMessage('starting a run'))) {
       await addLargeValues(steady);
       // The rate of growth: an assessment takes a few seconds.

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { STOP_WRITER } from '../../../src/guard/cause.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import type { Cluster } from '../../support/etcd/cluster-handle.ts';
 import { COMPACT_REV_KEY } from '../../support/etcd/compaction.ts';
 import { deleteAll, fill, fillRevisions } from '../../support/etcd/fill.ts';
 import { runJob } from '../../support/process/run-job.ts';
-import { hasMessage } from '../../support/run/log-lines.ts';
+import { isNearlyFullWarning } from '../../support/run/log-lines.ts';
 import { MIB } from '../../support/util/units.ts';
 
 // Both new keys and history have been added since the last backup.
@@ -34,7 +33,7 @@ async function checkAfter(isKubernetes: boolean, write: (cluster: Cluster) => Pr
   const { code, lines, stdout } = await runJob(env, { args: ['guard'] });
   assert.equal(code, 0, stdout);
   const [{ dbSize } = assert.fail()] = await cluster.status();
-  const warning = lines.find(hasMessage('a database is nearly full, and a run would not help'));
+  const warning = lines.find(isNearlyFullWarning);
   return { dbSize, warning, stdout };
 }
 
@@ -80,5 +79,9 @@ for (const [writes, isBlamed] of [
       await fill(cluster, { ...SECRETS, keys: 520, overwrites: isBlamed ? 0 : 1 });
       await fill(cluster, { keys: 1, valueBytes: 200_000, overwrites: writes });
     });
-    assert.equal((warning ?? assert.fail(stdout)).nextStep === STOP_WRITER, isBlamed, stdout);
+    assert.equal(
+      String((warning ?? assert.fail(stdout)).nextStep).startsWith('Stop the client'),
+      isBlamed,
+      stdout,
+    );
   });

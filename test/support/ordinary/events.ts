@@ -1,4 +1,4 @@
-import { STOP_WRITER } from '../../../src/guard/cause.ts';
+import { adviseOnWriter } from '../../../src/guard/cause.ts';
 import { toResourcePath } from '../../../src/util/etcd-keys.ts';
 import type { Objects, OrdinaryCluster } from './clusters.ts';
 import { Model } from './model.ts';
@@ -183,7 +183,10 @@ export function judge(needed: Needed, heard: Heard, gain: number): string | unde
   if (heard === undefined) return gain < 0.5 ? 'a useless run' : undefined;
   if (gain > 2) return 'no run';
   // Without a step of its own, the notification advises deleting objects.
-  const [saysDelete, saysStop] = [heard.nextStep === undefined, heard.nextStep === STOP_WRITER];
+  const [saysDelete, saysStop] = [
+    heard.nextStep === undefined,
+    [true, false].some((isKubernetes) => heard.nextStep === adviseOnWriter(isKubernetes)),
+  ];
   if (needed === 'no order') return saysDelete || saysStop ? 'a wrong order' : undefined;
   if ('resource' in needed) {
     if (!String(heard.resource).startsWith(needed.resource)) return 'the resource is not named';

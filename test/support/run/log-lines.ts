@@ -10,3 +10,7 @@ export const hasMessage =
     line.msg === msg;
 
 export const isWaitingForLock = hasMessage('lock is held, waiting for it to expire or be renewed');
+
+/** The guard's warning, whether or not a run would help. */
+export const isNearlyFullWarning = ({ msg }: LogLine): boolean =>
+  String(msg).startsWith('a database is nearly full, and ');

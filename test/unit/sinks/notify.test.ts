@@ -93,6 +93,21 @@ test('text from a cluster mentions nobody, and forms no link', async () => {
   assert.equal(text.split('\n').length, 3);
 });
 
+test("the chart's values in our advice keep their dots, but a domain next to one does not", async () => {
+  await using hook = await startWebhook();
+  const names = 'backup.keepLast, backup.copy.keepLast, defrag.maxPause, etcd.quotaBytes';
+  await send(hook.env, {
+    summary: names,
+    nextStep: 'backup.keepLast.example a.backup.hostPath backup.store etcd.dataDirs',
+  });
+  const [, summary, nextStep] = hook.take()[0]?.text.split('\n') ?? [];
+  assert.equal(summary, names);
+  assert.equal(
+    nextStep,
+    'Next step: backup.keepLast[.]example a[.]backup.hostPath backup[.]store etcd[.]dataDirs',
+  );
+});
+
 test('our own escapes form no Markdown link with the text that follows them', async () => {
   await using hook = await startWebhook();
   for (const summary of ['tel:(//example%2Ecom/help)', 'sms:[//example%2Ecom]', 'mailto:（a）', 'xmpp:@a']) {
@@ -211,14 +226,14 @@ test('a problem that the guard finds for a week is sent at once, and then a few 
   let entries: string[] = [];
   const hours: number[] = [];
   for (let minute = 0; minute < 7 * 24 * 60; minute += 10) {
-    const { name, expired } = planEntry(entries, 'a', new Date(minute * 60_000));
-    if (name === undefined) continue;
+    const { name, isDue, expired } = planEntry(entries, 'a', new Date(minute * 60_000));
+    if (!isDue) continue;
     entries = [...entries.filter((entry) => !expired.includes(entry)), name];
     hours.push(minute / 60);
   }
   assert.deepEqual(hours.slice(0, 5), [0, 1, 3, 7, 15]);
   assert.ok(hours.length <= 7 * 5 && entries.length <= 5, hours.join());
-  assert.ok(planEntry(['a-0'], 'b', new Date(0)).name, 'another problem is sent at once');
+  assert.ok(planEntry(['a-0'], 'b', new Date(0)).isDue, 'another problem is sent at once');
 });
 
 /** Writes the textfile. Returns the error message, or undefined on success. */

@@ -1,0 +1,47 @@
+import type { PastManifest } from '../../backup/forecast.ts';
+import { getTotalBytes, type Usage } from '../../bolt/usage/usage.ts';
+import type { ClusterStatus } from '../../etcd/types.ts';
+import { getKubeApiserverWindow } from './compact.ts';
+import type { FullestMember } from './quota.ts';
+
+// Estimates from backups how the history changes the size of a nearly full file after a run. All results are bytes of the file.
+
+type Counted = Pick<PastManifest, 'database' | 'usage'>;
+
+const toFileBytes = ({ database, usage }: Counted, valueBytes: number): number =>
+  database && usage ? (valueBytes * database.inUse) / Math.max(1, getTotalBytes(usage.total)) : 0;
+
+/**
+ * The history that returns after a run at NOSPACE has removed it: two of kube-apiserver's compaction intervals. 0 if it is unknown.
+ * @param backups newest first. One that follows such a run has too little history to show the size of a revision
+ */
+export function estimateReturningHistory(cluster: ClusterStatus, backups: readonly Counted[]): number {
+  const interval = getKubeApiserverWindow(cluster);
+  for (const backup of backups) {
+    const { revisions = 0, keys = 0, historyBytes = 0 } = backup.usage?.total ?? {};
+    const { deletedBytes = 0 } = backup.usage ?? {};
+    // The history of a cleanup does not return.
+    if (revisions - keys <= interval / 2 || deletedBytes > historyBytes / 2) continue;
+    return 2 * toFileBytes(backup, historyBytes) * Math.min(1, interval / (revisions - keys));
+  }
+  return 0;
+}
+
+/** Below this part of the quota, deleted objects may be those that expire all the time. */
+const MIN_DELETED_USAGE = 0.01;
+
+/**
+ * The deleted objects that a run's compaction has kept; 0 if they are few.
+ * @param inspected the cluster at the start of that run, and `usage` what its backup has counted
+ */
+export function estimateKeptDeletions(
+  { member, status, quotaBytes }: FullestMember,
+  inspected: ClusterStatus,
+  usage: Usage | undefined,
+): number {
+  const inUse = inspected.members.find(({ id }) => id === member.id)?.status?.dbSizeInUse;
+  if (inUse === undefined || usage?.deletedBytes === undefined) return 0;
+  const freed = Math.max(0, inUse - status.dbSizeInUse);
+  const kept = toFileBytes({ database: { inUse }, usage }, usage.deletedBytes) - freed;
+  return kept >= MIN_DELETED_USAGE * quotaBytes ? kept : 0;
+}

@@ -1,0 +1,18 @@
+import type { Config } from '../config/config.ts';
+import { EXIT, toExitCode } from '../errors.ts';
+import { listMemberAlarms } from '../etcd/client/status.ts';
+import type { RunContext } from './context.ts';
+import { filterAlarms } from './plan/health.ts';
+import { decideDisarm } from './plan/quota.ts';
+
+/**
+ * Whether NOSPACE began during a run, and is still on. That run could not compact beyond its backup, so a second one may end the
+ * outage, and Kubernetes cannot start another pod for it. Call this after the final sizes were recorded.
+ */
+export function needsSecondRun(config: Config, { recorder, signal, isRepeat }: RunContext): boolean {
+  const { clusterStatus: cluster, membersAfter = [], problems, ended } = recorder.state;
+  if (isRepeat || config.isBackupOnly || signal.aborted || cluster === undefined) return false;
+  if (ended !== undefined && toExitCode(ended) === EXIT.bug) return false;
+  if (filterAlarms(cluster, 'NOSPACE').length > 0) return false;
+  return decideDisarm({ ...cluster, alarms: listMemberAlarms(membersAfter) }, config, problems).do;
+}
