@@ -47,11 +47,16 @@ export async function syncDirectory(directory: string): Promise<void> {
   await ignoreErrors(NO_DIRECTORY_SYNC, () => handle.sync());
 }
 
-/** Returns the free bytes of a directory's file system; undefined if the file system reports no size. */
-export async function readFreeBytes(directory: string): Promise<number | undefined> {
-  const { blocks, bavail, bsize } = await statfs(directory);
-  return blocks === 0 ? undefined : bavail * bsize;
+/** Returns the size of a path's file system, and its free bytes; undefined if the file system reports no size. */
+export async function readSpace(path: string): Promise<{ size: number; free: number } | undefined> {
+  const { blocks, bavail, bsize, frsize } = await statfs(path);
+  // `bsize` is only the best size of a transfer, which FUSE and virtiofs can set much higher. Early Node 24 has no `frsize`.
+  const unit = frsize || bsize;
+  return blocks === 0 ? undefined : { size: blocks * unit, free: bavail * unit };
 }
+
+export const readFreeBytes = async (directory: string): Promise<number | undefined> =>
+  (await readSpace(directory))?.free;
 
 /**
  * Replaces a small file atomically. Call `syncDirectory` afterwards if the change must survive a power failure.
