@@ -44,8 +44,8 @@ async function create(paths: Paths, signal: AbortSignal): Promise<PendingFile> {
 }
 
 /**
- * How much data may wait in the page cache. Linux would collect a gigabyte, for which the last sync then waits. If etcd uses
- * the same disk, its writes wait for each sync, so each one has to be short.
+ * Twice this much data may wait in the page cache. Linux would collect a gigabyte, for which the last sync then waits. If etcd
+ * uses the same disk, its writes wait for each sync, so each one has to be short.
  */
 const SYNC_EVERY_BYTES = 2 ** 22;
 
@@ -79,11 +79,10 @@ class TemporaryFile implements PendingFile {
     this.#unsynced += bytes.byteLength;
     if (this.#unsynced < SYNC_EVERY_BYTES) return;
     this.#unsynced = 0;
-    // In the background: the disk works while the stream goes on, and the last sync is short.
-    this.#syncing = this.#syncing.then(() =>
-      runFileOperation('sync', temporary, () => this.#handle.datasync()),
-    );
-    this.#syncing.catch(() => undefined); // thrown by `flush`
+    // One sync runs while the stream goes on. Without this wait, the data would pile up in front of a slow disk.
+    await withAbort(this.#syncing, this.#signal);
+    this.#syncing = runFileOperation('sync', temporary, () => this.#handle.datasync());
+    this.#syncing.catch(() => undefined); // thrown by a later `write`, or by `flush`
   }
 
   async flush(): Promise<void> {

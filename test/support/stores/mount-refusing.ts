@@ -33,6 +33,14 @@ export const mountRecorded = (folder: string, path: string, states: string): Pro
 export const mountHanging = (folder: string, path: string, afterBytes: number): Promise<AsyncDisposable> =>
   mount(folder, path, [`hang=${afterBytes}`]);
 
+/** Mounts a directory once more at `path`, with a limit on its writes. `statfs` reports `bsize` as the best size of a transfer. */
+export const mountSlow = (
+  folder: string,
+  path: string,
+  bytesPerSecond: number,
+  bsize = 0,
+): Promise<AsyncDisposable> => mount(folder, path, [`rate=${bytesPerSecond}`, `bsize=${bsize}`]);
+
 /** The directories that `mountRecorded` made, in order. */
 export const listRecordedStates = async (states: string): Promise<string[]> =>
   (await readdir(states))

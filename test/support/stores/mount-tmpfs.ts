@@ -14,14 +14,18 @@ export interface Mount extends AsyncDisposable {
 const KEEPER = `trap '' INT TERM HUP; cat >/dev/null; umount -l "$0"`;
 
 /** Mounts a new tmpfs at `path` (say with `size=64k,nr_inodes=10`). Needs root, as the tests of full disks do. */
-export async function mountTmpfs(path: string, options: string): Promise<Mount> {
-  assertNotUnitTier('a small tmpfs');
+export const mountTmpfs = (path: string, options: string): Promise<Mount> =>
+  mountDisk(path, ['-t', 'tmpfs', '-o', options, 'etcd-upkeep-test']);
+
+/** Mounts a file system at `path`, with these arguments of `mount`. */
+export async function mountDisk(path: string, args: string[]): Promise<Mount> {
+  assertNotUnitTier('a small disk');
   await mkdir(path, { recursive: true });
   try {
-    await runProgram('mount', ['-t', 'tmpfs', '-o', options, 'etcd-upkeep-test', path]);
+    await runProgram('mount', [...args, path]);
   } catch (error) {
     const message =
-      'tests of full and read-only disks mount a small tmpfs: run them as root, where that is allowed';
+      'tests of full and read-only disks mount a small file system: run them as root, where that is allowed';
     throw new Error(message, { cause: error });
   }
   const keeper = spawn('/bin/sh', ['-c', KEEPER, path], {

@@ -11,6 +11,10 @@
 //	fuse-folder FOLDER MOUNT hang=BYTES
 //
 // Stops responding when that many bytes have been written (see hang.go).
+//
+//	fuse-folder FOLDER MOUNT rate=BYTES bsize=BYTES
+//
+// Writes that many bytes a second, and reports that transfer size (see slow.go).
 package main
 
 import (
@@ -87,6 +91,7 @@ func main() {
 func serve(folder, mount string, refusals []string) error {
 	var recorder *disk
 	hangAfter := -1
+	var share slow
 	for _, refusal := range refusals {
 		call, number, _ := strings.Cut(refusal, "=")
 		if call == "states" {
@@ -102,6 +107,14 @@ func serve(folder, mount string, refusals []string) error {
 		}
 		if call == "hang" {
 			hangAfter = value
+			continue
+		}
+		if call == "rate" {
+			share.rate = value
+			continue
+		}
+		if call == "bsize" {
+			share.bsize = uint32(value)
 			continue
 		}
 		refused[call] = syscall.Errno(value)
@@ -128,6 +141,11 @@ func serve(folder, mount string, refusals []string) error {
 		wrapper := &hanging{RawFileSystem: system}
 		wrapper.left.Store(int64(hangAfter))
 		system = wrapper
+	}
+	if share.rate > 0 {
+		options.DisabledCapabilities = fuse.CAP_PASSTHROUGH
+		share.RawFileSystem = system
+		system = &share
 	}
 	server, err := fuse.NewServer(system, mount, &options.MountOptions)
 	if err != nil {
