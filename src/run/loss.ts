@@ -1,11 +1,9 @@
-import { join } from 'node:path';
-import { isComplete } from '../backup/catalog.ts';
 import { toLossHold, TURN_OFF_APPLICATIONS } from '../backup/loss/advice.ts';
 import { areRelated, toFacts } from '../backup/loss/compare.ts';
 import { decideLosses, type LossDecision } from '../backup/loss/decide.ts';
 import { type BackupFacts, isApplicationsOnly, type Loss } from '../backup/loss/formats.ts';
 import { writeHolds } from '../backup/loss/holds.ts';
-import { type Knowledge, listKnownBackups } from '../backup/loss/knowledge.ts';
+import { listKnownBackups } from '../backup/loss/knowledge.ts';
 import { isRoutine } from '../backup/loss/measure.ts';
 import { writeNodeRecord } from '../backup/loss/records.ts';
 import type { Manifest } from '../backup/manifest.ts';
@@ -18,6 +16,7 @@ import type { Store } from '../storage/store.ts';
 import { withAbort } from '../util/async.ts';
 import { formatTime } from '../util/format.ts';
 import type { Run } from './context.ts';
+import { describeEmptiedStore, recordSharedStore } from './emptied-store.ts';
 import type { BackupGuarantee } from './gate.ts';
 import {
   gatherKnowledge,
@@ -91,26 +90,9 @@ export async function assessLosses(
     findPreviousBackup(knowledge.copy?.listing ?? []),
   );
   if (warning) recorder?.warnAndLog(warning.code, warning.message);
-  if (recorder) warnOfEmptiedStore(recorder, run, knowledge);
+  const emptied = recorder && (await describeEmptiedStore(run, knowledge));
+  if (emptied) recorder.warnAndLog('store-misplaced', emptied);
   return { knowledge, decision, second };
-}
-
-/** Warns if etcd has a record of a backup on this node, but the node's directory has no backup at all. */
-function warnOfEmptiedStore(
-  recorder: RunRecorder,
-  { clusterName, config, isGuardLoop }: LossContext,
-  { first, node, records = [] }: Knowledge,
-): void {
-  const { hostPath } = config.backup;
-  const last = records.find(({ newest }) => newest.node === node)?.newest;
-  // The static pod uses the node's directory even if the recorded backups are on a PVC or a share, and cannot know that.
-  if (isGuardLoop || hostPath === undefined || last === undefined || first.listing.some(isComplete)) return;
-  recorder.warnAndLog(
-    'store-misplaced',
-    `backups are missing on the node ${node}: ${join(hostPath, clusterName)} has no earlier backup, but etcd has a record of ${last.name}. ` +
-      'Look for a directory that a reboot erases, a cleanup script, a share that is not mounted, or a change of the store. ' +
-      'This is expected on a replaced node. See docs/stores.md#backups-that-are-gone',
-  );
 }
 
 async function decideAndHold(run: Run, current: BackupFacts): Promise<LossDecision> {
@@ -185,21 +167,21 @@ export function warnOfEndedHolds(
 }
 
 /**
- * Tells the other nodes about a backup on this node's disk. If etcd takes no write, this node's next run makes up for it.
+ * Tells later runs about a backup on this node's disk, or in a shared store. If etcd takes no write, the next run makes up for it.
  * @returns false if etcd refused the record
  */
-export async function announceBackup(
-  { client, cluster, config, log, signal }: Run,
-  guarantee: BackupGuarantee | undefined,
-): Promise<boolean> {
+export async function announceBackup(run: Run, guarantee: BackupGuarantee | undefined): Promise<boolean> {
+  const { client, cluster, config, log, signal } = run;
   if (guarantee?.kind !== 'verified') return true;
   const { manifest } = guarantee;
   const { node, lossThreshold } = config.backup;
   const { comparison } = manifest;
   const acceptsWrites = cluster.leaderId !== undefined && client.unsupported === undefined;
-  if (node === undefined || lossThreshold === 0 || comparison === undefined || !acceptsWrites) return true;
+  if (!acceptsWrites) return true;
   try {
-    await withAbort(writeNodeRecord(client, toFacts(manifest), comparison.losses), signal);
+    if (node !== undefined && lossThreshold > 0 && comparison !== undefined)
+      await withAbort(writeNodeRecord(client, toFacts(manifest), comparison.losses), signal);
+    await withAbort(recordSharedStore(run), signal);
     return true;
   } catch (error) {
     signal.throwIfAborted();

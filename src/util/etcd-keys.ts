@@ -105,6 +105,8 @@ export const PAUSES_KEY = 'etcd-upkeep/pauses';
 export const TIMELINE_KEY = 'etcd-upkeep/timeline';
 /** The records of the nodes that keep backups on their disks. */
 export const NODES_PREFIX = 'etcd-upkeep/nodes/';
+/** For each cluster name, the bucket or volume that has its backups. */
+export const STORES_PREFIX = 'etcd-upkeep/stores/';
 
 // Splits keys of any application into the prefixes by which they are grouped.
 

@@ -146,10 +146,37 @@ test('an older store has no warning, but manifests without their snapshots have 
   assert.equal((await run(env, 'backup')).warnings.length, 1);
 });
 
-test('an emptied PVC has no warning', async () => {
-  const env = { ...on('cp-1', 'claim'), NODE_BACKUP_DIR: '' };
+/** The settings of a pod on this node, with a volume that all nodes share. */
+const withVolume = (node: string, CLUSTER_NAME: string) => ({
+  CLUSTER_NAME,
+  NODE_NAME: node,
+  KUBERNETES_SERVICE_HOST: '127.0.0.1',
+  BACKUP_STORE: join(disk, 'volume'),
+});
+
+test('an emptied PVC has one warning, also on a node that has had no run', async () => {
+  for (const node of ['cp-1', 'cp-2']) assert.deepEqual((await run(withVolume(node, 'claim'))).warnings, []);
+  await rm(join(disk, 'volume/claim'), { recursive: true });
+  const env = withVolume('cp-3', 'claim');
+  for (const more of [{ DRY_RUN: 'true' }, { DRY_RUN: 'false' }])
+    assert.equal((await run({ ...env, ...more })).warnings.length, 1);
+  assert.deepEqual((await run(env)).warnings, []);
+});
+
+test("a move from the nodes' disks to a PVC has no warning", async () => {
+  await run({
+    ...on('cp-1', 'moved'),
+    KUBERNETES_SERVICE_HOST: '127.0.0.1',
+    BACKUP_STORE: join(disk, 'volume'),
+  });
+  await rm(join(disk, 'volume/moved'), { recursive: true });
+  assert.deepEqual((await run(withVolume('cp-1', 'moved'))).warnings, []);
+});
+
+test('without Kubernetes, a directory has no warning, because each machine can have its own', async () => {
+  const env = { CLUSTER_NAME: 'machines', BACKUP_STORE: join(disk, 'local') };
   await run(env);
-  await rm(join(disk, 'cp-1/claim'), { recursive: true });
+  await rm(env.BACKUP_STORE, { recursive: true });
   assert.deepEqual((await run(env)).warnings, []);
 });
 

@@ -1,5 +1,5 @@
 import { DowngradeAction, type Etcd3 } from 'etcd3';
-import { LOCK_KEY, NODES_PREFIX, PAUSES_KEY, TIMELINE_KEY } from '../../util/etcd-keys.ts';
+import { LOCK_KEY, NODES_PREFIX, PAUSES_KEY, STORES_PREFIX, TIMELINE_KEY } from '../../util/etcd-keys.ts';
 import type { CallOptions } from './transport.ts';
 
 /** A role that belongs to etcd-upkeep. */
@@ -25,6 +25,8 @@ export function bindUnguardedCalls({ kv, cluster, watchClient, maintenance, leas
       kv.put({ key: Buffer.from(TIMELINE_KEY), value }, options),
     putNodeRecord: (name: string, value: Buffer, options: CallOptions) =>
       kv.put({ key: Buffer.from(NODES_PREFIX + name), value }, options),
+    putStoreRecord: (name: string, value: Buffer, options: CallOptions) =>
+      kv.put({ key: Buffer.from(STORES_PREFIX + name), value }, options),
     deleteNodeRecord: (name: string, options: CallOptions) =>
       kv.deleteRange({ key: Buffer.from(NODES_PREFIX + name) }, options),
 

@@ -1,0 +1,72 @@
+import { hash } from 'node:crypto';
+import { join } from 'node:path';
+import { isComplete } from '../backup/catalog.ts';
+import type { Knowledge } from '../backup/loss/knowledge.ts';
+import { readLocalRange } from '../etcd/client/keys.ts';
+import { tryEachVoter } from '../etcd/cluster/members.ts';
+import { ignoreEtcdError } from '../etcd/errors.ts';
+import { withAbort } from '../util/async.ts';
+import { STORES_PREFIX } from '../util/etcd-keys.ts';
+import { object, oneOf, parseDocument, string } from '../util/schema.ts';
+import type { LossContext } from './knowledge.ts';
+
+// An emptied store looks like a new one, so etcd has a record of where the backups are. For a node's directory, that is the
+// node's record. For a bucket or a pod's volume, it is the key etcd-upkeep/stores/CLUSTER, which changes only with the store.
+
+const RECORD = object({ format: oneOf(1), store: string(64) });
+
+/** Identifies a store that all nodes share. Undefined for a directory that each machine may have of its own. */
+function identifySharedStore({ config, isGuardLoop, store }: LossContext): string | undefined {
+  const { store: settings, hostPath } = config.backup;
+  const isVolume = config.isInKubernetes && hostPath === undefined && !isGuardLoop;
+  if (settings.kind === 'file' && !isVolume) return undefined;
+  const server = settings.kind === 'file' ? undefined : settings.access?.endpoint;
+  return hash('sha256', JSON.stringify([store.location, server]));
+}
+
+/** It needs no quorum. @throws EtcdError */
+async function isRecorded({ client, clusterName, signal }: LossContext, store: string): Promise<boolean> {
+  const key = Buffer.from(STORES_PREFIX + clusterName);
+  const reading = tryEachVoter(client, undefined, (connection) => readLocalRange(connection, { key }));
+  const parsed = parseDocument(RECORD, String((await withAbort(reading, signal)).kvs[0]?.value));
+  return parsed.ok && parsed.value.store === store;
+}
+
+/** Records that the run's store has a backup, if it is a shared one. @throws EtcdError */
+export async function recordSharedStore(run: LossContext): Promise<void> {
+  const store = identifySharedStore(run);
+  if (store === undefined || (await isRecorded(run, store))) return;
+  const value = Buffer.from(JSON.stringify({ format: 1, store }));
+  await tryEachVoter(run.client, undefined, (connection) =>
+    connection.call((options) => connection.rpc.putStoreRecord(run.clusterName, value, options)),
+  );
+}
+
+const SEE_MANUAL = 'See docs/stores.md#backups-that-are-gone';
+
+/** The warning if etcd has a record of a backup in the first store, but that store has no backup at all. */
+export async function describeEmptiedStore(
+  run: LossContext,
+  { first, node, records = [] }: Knowledge,
+): Promise<string | undefined> {
+  const { clusterName, config, isGuardLoop, store } = run;
+  if (first.listing.some(isComplete)) return undefined;
+
+  const shared = identifySharedStore(run);
+  if (shared !== undefined && (await isRecorded(run, shared).catch(ignoreEtcdError)))
+    return (
+      `backups are missing: ${store.location} has no earlier backup, but etcd has a record that it had some. Look for a volume ` +
+      'or a bucket that was created again, a server that has lost its disk, or a lifecycle rule. This is expected after a move ' +
+      `to another volume. ${SEE_MANUAL}`
+    );
+
+  const { hostPath } = config.backup;
+  const last = records.find(({ newest }) => newest.node === node)?.newest;
+  // The static pod uses the node's directory even if the recorded backups are on a PVC or a share, and cannot know that.
+  if (isGuardLoop || hostPath === undefined || last === undefined) return undefined;
+  return (
+    `backups are missing on the node ${node}: ${join(hostPath, clusterName)} has no earlier backup, but etcd has a record of ${last.name}. ` +
+    'Look for a directory that a reboot erases, a cleanup script, a share that is not mounted, or a change of the store. ' +
+    `This is expected on a replaced node. ${SEE_MANUAL}`
+  );
+}
