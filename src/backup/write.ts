@@ -10,12 +10,10 @@ import { createSnapshotVerifier, TRAILER_BYTES, type WrittenDigests, WrongSnapsh
 /** More than the announced size has to be free: for the manifest, the file system itself, and growth meanwhile. */
 const HEADROOM = 1.15;
 
-export const computeNeededSpace = (snapshotBytes: number): number => Math.ceil(snapshotBytes * HEADROOM);
-
-/** Checks the free space of the store. @throws Failure `backup` if the snapshot does not fit */
+/** Checks the free space for a restore's backup, which ignores the reserves of a run. @throws Failure `backup` if the snapshot does not fit */
 export async function checkSpace(store: Store, announcedBytes: number): Promise<void> {
   const free = await store.readFreeBytes();
-  const needed = computeNeededSpace(announcedBytes);
+  const needed = Math.ceil(announcedBytes * HEADROOM);
   if (free === undefined || free >= needed) return;
   throw new Failure(
     'backup',

@@ -4,7 +4,6 @@ import { dirname, join } from 'node:path';
 import { type CatalogEntry, formatBackupExtension, isComplete, readCatalog } from '../backup/catalog.ts';
 import { adviseOnInheritance, keepsAll } from '../backup/retention.ts';
 import { findEncryptionWarning, findPreviousBackup } from '../backup/unencrypted.ts';
-import { checkSpace } from '../backup/write.ts';
 import type { Config, KeepPolicy } from '../config/config.ts';
 import type { StoreConfig } from '../config/stores/store.ts';
 import { EXIT, Failure, getErrorCode, ignoreStoreFailure } from '../errors.ts';
@@ -12,7 +11,7 @@ import type { ClusterStatus } from '../etcd/types.ts';
 import { findStoreRisk } from '../repository/node-directory.ts';
 import { rankBackupSources } from '../run/plan/backup.ts';
 import { previewRetention, withStoreLimit } from '../run/preview.ts';
-import { canMakeRoom, findSpaceWarning } from '../run/space.ts';
+import { findSpaceWarning, predictShortage } from '../run/space.ts';
 import { checkReserve, findReserve } from '../run/steps/backup/reserve.ts';
 import { openStore } from '../storage/open.ts';
 import { isStoreError, RetainedError, type Store } from '../storage/store.ts';
@@ -252,12 +251,13 @@ async function checkFreeSpace(probe: Probe): Promise<Finding[]> {
     if (cluster === undefined || bytes === undefined)
       return [skipped(row, `${formatBytes(free)} free; the size of the database is unknown`)];
 
-    const first = label === 'store' ? { store, config, cluster } : undefined;
-    if (!(first && (await canMakeRoom(first).catch(ignoreStoreFailure)))) {
-      await checkSpace(store, bytes);
-      const reserve = await findReserve(cluster, place.config);
-      if (reserve) await checkReserve(store, reserve, config.backup.compression === 'none' ? bytes : 0);
-    }
+    // The store's directory may not exist yet.
+    const settings = { ...config, backup: { ...config.backup, store: place.config } };
+    const first = label === 'store' ? { store, config: settings, cluster } : undefined;
+    if (first === undefined)
+      await checkReserve(store, await findReserve({ cluster, config }, place.config, bytes), bytes);
+    const shortage = first && (await predictShortage(first).catch(ignoreStoreFailure));
+    if (shortage) throw new Failure('backup', 'store-full', shortage);
 
     const warning = first && (await findSpaceWarning(first).catch(ignoreStoreFailure));
     if (warning) return [warned(row, warning.code, warning.message)];

@@ -78,8 +78,6 @@ function readAll(env: EnvironmentReader, reporting: ReportingConfig) {
   const config = {
     ...reporting,
     etcd: readEtcd(env),
-    /** Undefined: the free space of no member's disk is known. */
-    etcdDataDir: read('ETCD_DATA_DIR'),
     dryRun: read('DRY_RUN'),
     nodeName: read('NODE_NAME'),
     isInKubernetes: isInKubernetes(env.environment),

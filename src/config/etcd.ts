@@ -19,6 +19,14 @@ interface EtcdConfig {
   readonly discoverMembers: boolean;
   /** The quota of a member that does not report its own. */
   readonly quotaFallbackBytes?: number | undefined;
+  readonly dataDir?: DataDirectory | undefined;
+}
+
+/** The data directory of the member on this machine. */
+export interface DataDirectory {
+  readonly path: string;
+  /** True for ETCD_DEFAULT_DATA_DIR, which can be missing, empty, stale or another cluster's. */
+  readonly isGuess: boolean;
 }
 
 export function readEtcd(env: EnvironmentReader): EtcdConfig {
@@ -36,7 +44,14 @@ export function readEtcd(env: EnvironmentReader): EtcdConfig {
     commandTimeoutMs: read('ETCDCTL_COMMAND_TIMEOUT'),
     discoverMembers: read('DISCOVER_MEMBERS'),
     quotaFallbackBytes: read('QUOTA_PREFER_REPORTED') ? read('QUOTA_BYTES') : undefined,
+    dataDir: readDataDirectory(env),
   };
+}
+
+function readDataDirectory({ read }: EnvironmentReader): DataDirectory | undefined {
+  const [given, guess] = [read('ETCD_DATA_DIR'), read('ETCD_DEFAULT_DATA_DIR')];
+  const path = given ?? guess;
+  return path === undefined ? undefined : { path, isGuess: given === undefined };
 }
 
 /** Reads only the certificates and the password, for a command that finds the endpoints itself. */

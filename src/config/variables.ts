@@ -78,8 +78,10 @@ export const OWN_VARIABLES = {
   ETCDCTL_COMMAND_TIMEOUT: { parse: parseTimeout, default: '10s', secrecy: 'public' },
   /** Connect to all members that the endpoints report, not only to the endpoints. */
   DISCOVER_MEMBERS: { parse: parseBoolean, default: 'true', secrecy: 'public' },
-  /** The data directory of the member on this machine, used to check free disk space. */
+  /** The data directory of the member on this machine, used to check free disk space, and to find the other members if that one is down. */
   ETCD_DATA_DIR: { parse: parseString, secrecy: 'public' },
+  /** A guess for ETCD_DATA_DIR, if that is not set. It is ignored unless a member of this cluster uses it. */
+  ETCD_DEFAULT_DATA_DIR: { parse: parseString, secrecy: 'public' },
   /** The backend quota of the members. By default, the quota that each member reports. If the quota is unknown, `guard` starts a run only at NOSPACE. */
   QUOTA_BYTES: { parse: parsePositiveSize, secrecy: 'public' },
   /** Use QUOTA_BYTES only for members that do not report their quota. */

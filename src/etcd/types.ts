@@ -131,6 +131,10 @@ export interface MemberDisk {
   device: number;
   /** The free space in bytes. */
   free: number;
+  /** How many files the WAL has, including the one that etcd has allocated in advance. Missing if that is unknown. */
+  walFiles?: number;
+  /** True if the directory is ETCD_DEFAULT_DATA_DIR. */
+  isGuess?: boolean;
 }
 
 /** How far another clock is ahead of this process's wall clock. */
@@ -194,7 +198,7 @@ export interface ClusterStatus {
   damaged?: Readonly<Record<string, string>>;
   /** The recent defragmentations, newest first. */
   pauses?: readonly Pause[];
-  /** The disk of the one member whose data is in ETCD_DATA_DIR. */
+  /** The disk of the one member whose data directory this process sees. */
   disk?: MemberDisk | undefined;
   /** ETCD_DATA_DIR is set, but the free space there could not be read. */
   isDiskUnknown?: boolean;

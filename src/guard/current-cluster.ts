@@ -27,7 +27,7 @@ export async function probeCurrentCluster(
   return { ...probe, warnings: [...probe.warnings, ...restored.unjoined] };
 }
 
-/** Finds the members of a restored cluster that a node has not joined yet. */
+/** Finds the members of a restored cluster that a node has not joined yet, or the other members if this node's is down. */
 async function findRestoredCluster(
   settings: EtcdSettings,
   signal: AbortSignal,
@@ -37,7 +37,7 @@ async function findRestoredCluster(
     using client = await discover(settings, signal);
     const unjoined = client.warnings.filter(({ code }) => code === 'restore-not-joined');
     const endpoints = [...client.connections.values()].map(({ endpoint }) => endpoint);
-    return unjoined.length > 0 ? { endpoints, unjoined } : undefined;
+    return unjoined.length > 0 || client.isIndirect ? { endpoints, unjoined } : undefined;
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
     return undefined;

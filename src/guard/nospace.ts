@@ -67,7 +67,7 @@ export async function rescueFullCluster(
 }
 
 const readStatus = (client: ClusterClient, config: Config): Promise<ClusterStatus> =>
-  inspect(client, { consistencyCheck: false, dataDir: config.etcdDataDir });
+  inspect(client, { consistencyCheck: false, dataDir: config.etcd.dataDir });
 
 const readClock = (): number => Math.floor(new Date().getTime() / 1000);
 

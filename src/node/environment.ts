@@ -33,6 +33,8 @@ const KUBEADM_TLS = {
   ETCDCTL_KEY: '/etc/kubernetes/pki/etcd/healthcheck-client.key',
 };
 
+const KUBEADM_DATA_DIR = '/var/lib/etcd';
+
 /** Directories that the node script does not mount at their own path, because the image needs its own. */
 const IMAGE_DIRECTORY =
   /^((?:--[\w-]+=)?(?:file:\/\/)?)(?=\/(?:app|bin|dev\/shm|lib|lib64|run|sbin|usr)(?:\/|$))/;
@@ -99,6 +101,8 @@ export async function loadNodeEnvironment(
     ...(usesKubeadmTls && KUBEADM_TLS),
     // The default retention could delete backups that the release keeps.
     ...(release === undefined && { BACKUP_KEEP_LAST: '0' }),
+    ...(release === undefined &&
+      existsOnNode(KUBEADM_DATA_DIR) && { ETCD_DEFAULT_DATA_DIR: KUBEADM_DATA_DIR }),
     ...(existsOnNode(AGE_KEY) && { BACKUP_AGE_IDENTITY_FILE: AGE_KEY }),
   };
   const combined = overrideVariables({ ...defaults, ...inherited }, own);
@@ -141,7 +145,7 @@ const selectSettings = (env: ReleaseSettings['env']): Variables =>
 
 const isPath = (name: string): boolean =>
   ['file', 'store'].includes(getSecrecy(name)) ||
-  ['ETCD_DATA_DIR', 'METRICS_TEXTFILE', 'NODE_EXTRA_CA_CERTS'].includes(name);
+  ['ETCD_DATA_DIR', 'ETCD_DEFAULT_DATA_DIR', 'METRICS_TEXTFILE', 'NODE_EXTRA_CA_CERTS'].includes(name);
 
 function overrideVariables(base: Variables, overrides: Variables): Variables {
   return { ...omitCredentials(base, Object.keys(overrides)), ...overrides };

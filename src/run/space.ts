@@ -6,14 +6,13 @@ import type { Manifest } from '../backup/manifest.ts';
 import { findOutdated, removeBackups } from '../backup/prune.ts';
 import { adviseOnInheritance } from '../backup/retention.ts';
 import { getHoldReason, isAhead, type OwnRepository, validateInOrder } from '../backup/validate.ts';
-import { computeNeededSpace } from '../backup/write.ts';
 import { type Diagnostic, ignoreStoreFailure, withCode } from '../errors.ts';
 import { FREE_UP_SPACE } from '../storage/store.ts';
 import { formatBytes, pluralize } from '../util/format.ts';
 import { type Run, toRepository } from './context.ts';
 import { decidePrune, rankBackupSources } from './plan/backup.ts';
 import { predictBackup, previewLosses, withStoreLimit } from './preview.ts';
-import { findReserve } from './steps/backup/reserve.ts';
+import { describeReserve, findReserve, type Reserve } from './steps/backup/reserve.ts';
 
 // A first store that is too small for its retention rules: the warning before it is full, and the way out afterwards.
 
@@ -24,13 +23,14 @@ interface Target extends Pick<Run, 'store' | 'config' | 'cluster'> {
 }
 
 interface Space {
-  /** The free space, and what is needed to take a backup. */
   free: number;
+  /** What the next backup is expected to need, with the reserve. */
   needed: number;
-  /** What has to stay free for etcd, if it uses the same disk. */
-  reserved: number;
+  /** The same, if the backup does not compress. */
+  neededAtMost: number;
+  reserve: Reserve;
   /** The backups that the rules apply to, newest first. */
-  backups: Pick<Manifest, 'name' | 'stored' | 'problems' | 'uncompared'>[];
+  backups: Pick<Manifest, 'name' | 'raw' | 'stored' | 'problems' | 'uncompared'>[];
   /** How many of them the store has room for. Infinite while their size is unknown. */
   fitting: number;
 }
@@ -38,22 +38,41 @@ interface Space {
 /** If the rules keep everything, the warning comes this many backups before the store is full. */
 const NOTICE_BACKUPS = 7;
 
-/** Undefined if the store has no limit, or has room for `more` backups of any compression. Then no manifest is read. */
-async function measureIfTight(target: Target, more: number): Promise<Space | undefined> {
+/** How many backups of any compression a store must have room for, to be of no concern. */
+const countAmple = ({ config }: Target): number => (estimateKept(config.backup.keep) || NOTICE_BACKUPS) + 1;
+
+/** Undefined if the store has no limit, or has room for `more` backups of any compression. */
+async function findTightSpace(target: Target, more: number) {
   const { store, config, cluster } = target;
   const dbSize = rankBackupSources(cluster)[0]?.member.status?.dbSize;
   const free = await store.readFreeBytes();
   if (dbSize === undefined || free === undefined) return undefined;
-  const reserved = (await findReserve(cluster, config.backup.store))?.bytes ?? 0;
-  if (free >= reserved + more * computeNeededSpace(dbSize)) return undefined;
+  const reserve = await findReserve(target, config.backup.store, dbSize);
+  return free >= reserve.bytes + more * dbSize ? undefined : { dbSize, free, reserve };
+}
+
+/** Whether the store can run out of space before its rules delete backups. */
+export const isStoreTight = async (target: Target): Promise<boolean> =>
+  (await findTightSpace(target, countAmple(target))) !== undefined;
+
+/** Like `findTightSpace`, which avoids reading the manifests of a large store. */
+async function measureIfTight(target: Target, more: number): Promise<Space | undefined> {
+  const tight = await findTightSpace(target, more);
+  if (tight === undefined) return undefined;
+  const { dbSize, free, reserve } = tight;
 
   const backups = await listCounted(toRepository(target));
   const sizes = backups.map(({ stored }) => stored.size);
-  const next = config.backup.compression === 'none' ? dbSize : sizes[0];
-  const needed = Math.max(computeNeededSpace(dbSize), reserved + (next ?? 0));
+  const next = target.config.backup.compression === 'none' ? dbSize : estimateCompressed(dbSize, backups[0]);
+  const needed = reserve.bytes + (next ?? dbSize);
   const fitting = next === undefined ? Infinity : countFitting(free - needed, sizes, next);
-  return { free, needed, reserved, backups, fitting };
+  return { free, needed, neededAtMost: reserve.bytes + dbSize, reserve, backups, fitting };
 }
+
+const estimateCompressed = (
+  dbSize: number,
+  newest: Space['backups'][number] | undefined,
+): number | undefined => newest && Math.ceil(dbSize * Math.min(1, newest.stored.size / newest.raw.size));
 
 async function listCounted(repository: OwnRepository): Promise<Space['backups']> {
   const now = new Date().getTime();
@@ -63,8 +82,8 @@ async function listCounted(repository: OwnRepository): Promise<Space['backups']>
   const counted: Space['backups'] = [];
   for await (const one of validateInOrder(repository, entries)) {
     if (!one.ok || one.manifest.rescue || getHoldReason(one.manifest, one.entry) !== undefined) continue;
-    const { name, stored, problems, uncompared } = one.manifest;
-    counted.push({ name, stored, problems, ...(uncompared && { uncompared }) });
+    const { name, raw, stored, problems, uncompared } = one.manifest;
+    counted.push({ name, raw, stored, problems, ...(uncompared && { uncompared }) });
   }
   return counted;
 }
@@ -103,30 +122,38 @@ function adviseOnRules({ config: { backup }, isRescue }: Target, { fitting }: Sp
   );
 }
 
-function describeShortage(target: Target, space: Space): string {
-  const { free, needed, reserved, fitting } = space;
+/** Without an estimate, a compressed backup can fit into any space above the reserve. */
+const isExpectedToFail = ({ free, needed, reserve, fitting }: Space): boolean =>
+  free < (fitting === Infinity ? reserve.bytes : needed);
+
+function describeShortage(target: Target, space: Space, hasFailed = false): string {
+  const { free, needed, neededAtMost, reserve, fitting } = space;
   const { last, ...others } = target.config.backup.keep;
   // Retention can keep more than its rules, for example after a restore.
   const isFollowed = last > 0 && last <= fitting && Object.values(others).every((count) => count === 0);
   const canKeepFewer = !isFollowed && findNewestTrusted(target, space) !== undefined;
-  const forEtcd =
-    reserved > 0 ? ` (etcd uses this disk, too, and ${formatBytes(reserved)} are reserved for it)` : '';
+  const isCertain = hasFailed || isExpectedToFail(space);
+  const size =
+    free < needed && needed < neededAtMost
+      ? `about ${formatBytes(needed)}`
+      : `up to ${formatBytes(neededAtMost)}`;
   return (
-    `not enough space in ${target.store.location} for the next backup: ${formatBytes(free)} free, ${formatBytes(needed)} needed${forEtcd}. ` +
+    `${isCertain ? 'not' : 'possibly not'} enough space in ${target.store.location} for the next backup: ${formatBytes(free)} free, ${size} needed (${describeReserve(reserve)}). ` +
     (canKeepFewer ? adviseOnRules(target, space) : FREE_UP_SPACE)
   );
 }
 
-/** Whether a run would delete enough old backups to take its own. */
-export async function canMakeRoom(target: Target): Promise<boolean> {
+/** Why a run's backup is expected to fail, even after that run has deleted old backups. */
+export async function predictShortage(target: Target): Promise<string | undefined> {
   const space = await measureIfTight(target, 1);
-  return space !== undefined && space.free < space.needed && (await findSurplus(target, space)).length > 0;
+  if (space === undefined || !isExpectedToFail(space)) return undefined;
+  return (await findSurplus(target, space)).length === 0 ? describeShortage(target, space) : undefined;
 }
 
 /** Warns if the next backup does not fit, or if a later one will not because the rules keep too many. */
 export async function findSpaceWarning(target: Target): Promise<Diagnostic | undefined> {
   const kept = estimateKept(target.config.backup.keep);
-  const space = await measureIfTight(target, (kept || NOTICE_BACKUPS) + 1);
+  const space = await measureIfTight(target, countAmple(target));
   if (space === undefined) return undefined;
   if (space.free < space.needed && (await findSurplus(target, space)).length === 0)
     return withCode('store-full', describeShortage(target, space));
@@ -135,7 +162,7 @@ export async function findSpaceWarning(target: Target): Promise<Diagnostic | und
   return withCode(
     'store-full',
     `${target.store.location} will fill up, and runs will then fail: it can keep ${pluralize(space.fitting, 'backup')}, but the ` +
-      `rules keep ${kept === 0 ? 'all' : `about ${kept}`}. ${adviseOnRules(target, space)}`,
+      `rules keep ${kept === 0 ? 'all' : `about ${kept}`} (${describeReserve(space.reserve)}). ${adviseOnRules(target, space)}`,
   );
 }
 
@@ -149,21 +176,21 @@ export async function warnOfSmallStore(run: Target & Pick<Run, 'recorder'>): Pro
 }
 
 /**
- * Applies the retention rules before the backup if that does not fit otherwise. Without this, lower rules could not help a full
+ * Applies the retention rules before the backup if that may not fit otherwise. Without this, lower rules could not help a full
  * store, because pruning follows a backup. The newest backup always stays, and is read first.
- * @returns why the store is still too small, and what to do
+ * @returns why the store is too small and what to do, in case the backup does not fit
  */
 export async function makeRoom(run: Run): Promise<string | undefined> {
   const { store, config, log } = run;
   // A guard can have other rules than the schedule.
   const space = run.isRescue ? undefined : await measureIfTight(run, 1);
-  if (space === undefined || space.free >= space.needed) return undefined;
+  if (space === undefined) return undefined;
 
   const [newest] = space.backups;
   if (newest === undefined) return undefined;
   const losses = await previewLosses(config, run, await predictBackup(config, run, run));
   const surplus = losses === undefined ? [] : await findSurplus({ ...run, losses }, space);
-  if (surplus.length === 0) return describeShortage(run, space);
+  if (surplus.length === 0) return describeShortage(run, space, true);
   if (!(await isIntact(store, newest)))
     return (
       `${store.location} is full, and no backup is deleted because the newest one, ${newest.name}, is damaged. ` +

@@ -46,7 +46,7 @@ for (const version of ['3.5', '3.7'] as const) {
 }
 
 describe('with ETCD_DATA_DIR', () => {
-  test('members whose disks are unknown are still defragmented', async () => {
+  test('a short disk keeps members whose disks are unknown from being defragmented', async () => {
     await using proxied = await startProxiedCluster({ size: 3 });
     await using folder = await scratchFolder('small');
     await using disk = await mountTmpfs(join(folder.path, 'disk'), 'size=1m');
@@ -62,7 +62,7 @@ describe('with ETCD_DATA_DIR', () => {
     assertSteps(report, { defragment: ['refused', 'etcd-disk-full'] });
     assert.deepEqual(
       cluster.members.map(({ name }) => getMember(report, name).defragmented),
-      [false, true, true],
+      [false, false, false],
     );
   });
 
@@ -126,7 +126,7 @@ test('a backup stops if other processes fill the disk that it shares with etcd',
   await using disk = await mountTmpfs(join(folder.path, 'disk'), 'size=32m');
   const store = openFileStore({ directory: disk.path, cluster: 'prod' });
   await store.prepare();
-  const reserve = { bytes: 16 * MIB, member: 'm0' };
+  const reserve = { bytes: 16 * MIB, reason: 'for etcd' };
   const pending = withReserve(await store.create(NAME), store, reserve);
   await pending.write(Buffer.alloc(8 * MIB));
   await writeFile(join(disk.path, 'other data'), Buffer.alloc(6 * MIB));

@@ -41,6 +41,9 @@ export function classifyAddresses(
   return { endpoints: [...endpoints], plain: [...plain], refused: [...refused] };
 }
 
+export const isLoopback = (endpoint: string): boolean =>
+  /^(localhost|127(\.\d+){3}|\[::1\])$/.test(new URL(endpoint).hostname);
+
 /** Hides an address with an @, because it may contain a password. */
 const formatAddress = (text: string): string => (text.includes('@') ? 'a URL that contains @' : quote(text));
 

@@ -11,7 +11,7 @@ import {
   toMismatchCode,
 } from '../types.ts';
 import { explainUnsupportedVersion } from '../versions.ts';
-import { classifyAddresses } from './addresses.ts';
+import { classifyAddresses, isLoopback } from './addresses.ts';
 import {
   MAX_PARALLEL_DIALS,
   Dialer,
@@ -23,6 +23,7 @@ import {
   type Responders,
 } from './dialer.ts';
 import { isUnanswered, keepDialing } from './first-contact.ts';
+import { findOtherMembers } from './other-members.ts';
 import { findSuccession, listUnjoined } from './succession.ts';
 
 /** The members of a cluster, and one connection to each that can be reached. */
@@ -39,6 +40,8 @@ export interface ClusterClient extends Disposable {
   warnings: readonly Diagnostic[];
   /** Why nothing may be written to this cluster, not even the lock: a member's etcd is too old. */
   unsupported?: string | undefined;
+  /** True if no configured endpoint responds, and the data directory has led to the members. */
+  isIndirect?: boolean;
   /** The same as `Symbol.dispose`. */
   close(): void;
 }
@@ -62,7 +65,9 @@ export async function discover(settings: EtcdSettings, signal: AbortSignal): Pro
   const close = (): void => dialer.closeAllBut();
   try {
     const given = await dialer.dialConfigured();
-    const all = [...given.values()].filter(isResponder);
+    const responding = [...given.values()].filter(isResponder);
+    const isIndirect = responding.length === 0;
+    const all = isIndirect ? await findOtherMembers(dialer, given) : responding;
     if (all.length === 0) throw await noResponseError(settings, given, signal);
     const { id, responders, members, findings, unjoined } = await findCurrent(all, {
       settings,
@@ -86,6 +91,7 @@ export async function discover(settings: EtcdSettings, signal: AbortSignal): Pro
       unreachable,
       warnings,
       unsupported,
+      isIndirect,
       close,
       [Symbol.dispose]: close,
     };
@@ -273,7 +279,6 @@ const MAX_REASON_CHARS = 800;
 const truncateReason = (text: string): string =>
   text.length > MAX_REASON_CHARS ? `${text.slice(0, MAX_REASON_CHARS)}...` : text;
 
-const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/;
 const ONLY_LOOPBACK =
   ' (it advertises a loopback address, as on k0s. If it also listens on another address, add that to ETCDCTL_ENDPOINTS)';
 
@@ -303,7 +308,7 @@ async function findAdvertised(
     const expected = { clusterId, memberId: id };
     const other = describeIdentityMismatch(expected, responder.status);
     if (other === undefined) return responder;
-    const isLocal = responder.status.clusterId === clusterId && LOOPBACK.test(new URL(endpoint).hostname);
+    const isLocal = responder.status.clusterId === clusterId && isLoopback(endpoint);
     reasons.push(
       withCode(
         toMismatchCode(expected, responder.status),

@@ -1,17 +1,11 @@
-import { constants } from 'node:fs';
-import { readdir, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { type Diagnostic, formatError, getErrorCode, withCode } from '../../errors.ts';
-import { openRegular } from '../../util/bounded.ts';
-import { withTimeout } from '../../util/async.ts';
 import { readFreeBytes } from '../../util/fs.ts';
-import { readFields } from '../../util/protobuf.ts';
-import type { Identity, ListedMember, MemberDisk } from '../types.ts';
+import type { ListedMember, MemberDisk } from '../types.ts';
+import { readWalState, withDiskTimeout } from './data-directory.ts';
 import type { ClusterClient } from './discover.ts';
-
-/** A file system that does not respond must not block a run. */
-const TIMEOUT_MS = 5_000;
 
 /**
  * Finds the member whose data is in a directory, and the free space of its disk.
@@ -25,13 +19,16 @@ export async function findDisk(
   try {
     return await withDiskTimeout(async () => {
       // There is no WAL here if etcd runs with --wal-dir, and only etcd's user can read it.
-      const owner = await readWalIdentity(dataDir).catch(() => undefined);
+      const owner = await readWalState(dataDir).catch(() => undefined);
       if (owner === undefined)
-        return measure(findLocalMember(client.members), await findDatabaseDirectory(dataDir));
+        return measure({
+          memberId: findLocalMember(client.members),
+          folder: await findDatabaseDirectory(dataDir),
+        });
       const { clusterId, memberId } = owner;
       if (clusterId !== client.id || !client.members.some(({ id }) => id === memberId))
         throw new Error(`it belongs to member ${memberId} of cluster ${clusterId}`);
-      return measure(memberId, join(dataDir, 'member', 'snap'));
+      return measure({ memberId, folder: join(dataDir, 'member', 'snap'), walFiles: owner.files });
     });
   } catch (error) {
     warnings.push(
@@ -43,6 +40,30 @@ export async function findDisk(
     );
     return undefined;
   }
+}
+
+/** Some file systems store times in whole seconds. */
+const TIME_RESOLUTION_MS = 1000;
+
+/**
+ * Like `findDisk`, for a directory that is only a guess. Without proof that a member of this cluster uses it, it is ignored.
+ * @param writtenSince a time since which every member that responds has written to its WAL. An older WAL was left behind when
+ *   the member's data was moved
+ */
+export function findGuessedDisk(
+  dataDir: string,
+  cluster: Pick<ClusterClient, 'id' | 'members'>,
+  writtenSince: Date | undefined,
+): Promise<MemberDisk | undefined> {
+  return withDiskTimeout(async () => {
+    const wal = await readWalState(dataDir);
+    const member = cluster.members.find(({ id }) => id === wal?.memberId);
+    if (wal?.clusterId !== cluster.id || member === undefined) return undefined;
+    const isOld = wal.writtenAt.getTime() + TIME_RESOLUTION_MS < (writtenSince?.getTime() ?? 0);
+    if (isOld && member.problem === undefined) return undefined;
+    const folder = join(dataDir, 'member', 'snap');
+    return measure({ memberId: member.id, folder, walFiles: wal.files, isGuess: true });
+  }).catch(() => undefined);
 }
 
 /**
@@ -78,62 +99,11 @@ export function findLocalMember(
 }
 
 /** Reads the free space again; undefined if that fails. */
-export const measureAgain = ({ memberId, folder }: MemberDisk): Promise<MemberDisk | undefined> =>
-  withDiskTimeout(() => measure(memberId, folder)).catch(() => undefined);
+export const measureAgain = (disk: MemberDisk): Promise<MemberDisk | undefined> =>
+  withDiskTimeout(() => measure(disk)).catch(() => undefined);
 
-const withDiskTimeout = <T>(work: () => Promise<T>): Promise<T> =>
-  withTimeout(TIMEOUT_MS, () => new Error(`it did not respond within ${TIMEOUT_MS / 1000} s`), work);
-
-async function measure(memberId: string | undefined, folder: string): Promise<MemberDisk> {
-  const [{ dev }, free] = await Promise.all([stat(folder), readFreeBytes(folder)]);
+async function measure(disk: Omit<MemberDisk, 'device' | 'free'>): Promise<MemberDisk> {
+  const [{ dev }, free] = await Promise.all([stat(disk.folder), readFreeBytes(disk.folder)]);
   if (free === undefined) throw new Error('its file system reports no size');
-  return { memberId, folder, device: dev, free };
+  return { ...disk, device: dev, free };
 }
-
-/** Enough for the first records of a WAL segment. */
-const HEAD_BYTES = 4096;
-
-/**
- * Reads the IDs of a data directory's member and cluster from etcd's write-ahead log. The database size cannot identify a
- * member, because members often have equal sizes.
- */
-async function readWalIdentity(dataDir: string): Promise<Identity | undefined> {
-  const directory = join(dataDir, 'member', 'wal');
-  const logs = (await readdir(directory)).filter((name) => name.endsWith('.wal')).toSorted();
-  const newest = logs.at(-1);
-  if (newest === undefined) return undefined;
-  await using log = await openRegular(join(directory, newest), constants.O_RDONLY);
-  const { buffer, bytesRead } = await log.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0);
-  return parseWalIdentity(buffer.subarray(0, bytesRead));
-}
-
-const METADATA_RECORD = 1n;
-const LENGTH_BITS = (1n << 56n) - 1n;
-
-/**
- * Finds the member ID and the cluster ID in the first records of a WAL segment. Each record is preceded by its length,
- * and padded with zeros to a multiple of 8 bytes (etcd's server/storage/wal, `encoder.go`; the same in 3.4 to 3.7).
- */
-export function parseWalIdentity(head: Buffer): Identity | undefined {
-  for (let at = 0; at + 8 <= head.length; ) {
-    const length = Number(head.readBigUInt64LE(at) & LENGTH_BITS);
-    const record = mapFields(head.subarray(at + 8, at + 8 + length));
-    const data = record.get(3);
-    if (record.get(1) === METADATA_RECORD && Buffer.isBuffer(data)) {
-      const [memberId, clusterId] = [1, 2].map((field) => mapFields(data).get(field));
-      if (typeof memberId !== 'bigint' || typeof clusterId !== 'bigint') return undefined;
-      return { memberId: memberId.toString(16), clusterId: clusterId.toString(16) };
-    }
-    at += 8 + Math.ceil(length / 8) * 8;
-  }
-  return undefined;
-}
-
-/** Maps the fields of a protobuf message to their values, up to the first damage. */
-const mapFields = (message: Buffer): Map<number, bigint | Buffer> =>
-  new Map(
-    [...readFields(message)].map(({ id, bytes, varint }) => [
-      id,
-      varint === undefined ? bytes : BigInt(varint),
-    ]),
-  );

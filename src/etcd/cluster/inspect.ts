@@ -1,3 +1,4 @@
+import type { DataDirectory } from '../../config/etcd.ts';
 import { type Diagnostic, withCode } from '../../errors.ts';
 import { OWN_PREFIX } from '../../util/etcd-keys.ts';
 import type { Connection } from '../client/connection.ts';
@@ -25,7 +26,7 @@ import {
 import { getDowngradeTarget } from '../versions.ts';
 import { compareQuickly, type HashPolicy } from './consistency.ts';
 import type { ClusterClient } from './discover.ts';
-import { findDisk } from './disk.ts';
+import { findDisk, findGuessedDisk } from './disk.ts';
 import { findLeader, readMembers } from './members.ts';
 import { readPauses } from './pauses.ts';
 
@@ -36,8 +37,9 @@ import { readPauses } from './pauses.ts';
  */
 export async function inspect(
   client: ClusterClient,
-  { dataDir, ...policy }: HashPolicy & { dataDir: string | undefined },
+  { dataDir, ...policy }: HashPolicy & { dataDir: DataDirectory | undefined },
 ): Promise<ClusterStatus> {
+  const began = new Date();
   const members = await readMembers(client);
   const leaderId = findLeader(members);
   const membership = { members, leaderId };
@@ -54,7 +56,14 @@ export async function inspect(
   const lineage = source && (await readRestoreKeys(client, membership, warnings));
   const pauses = source ? await readPauses(source) : [];
   const hashes = await compareQuickly(client, membership, policy);
-  const disk = dataDir === undefined ? undefined : await findDisk(dataDir, client, warnings);
+  // With a leader, the request for the alarms has added an entry to each member's WAL.
+  const disk = dataDir?.isGuess
+    ? await findGuessedDisk(
+        dataDir.path,
+        { id: client.id, members },
+        leaderId === undefined ? undefined : began,
+      )
+    : dataDir && (await findDisk(dataDir.path, client, warnings));
   return {
     id: client.id,
     ...membership,
@@ -67,7 +76,7 @@ export async function inspect(
     hashes,
     pauses,
     disk,
-    isDiskUnknown: dataDir !== undefined && disk === undefined,
+    isDiskUnknown: dataDir?.isGuess === false && disk === undefined,
     warnings,
   };
 }

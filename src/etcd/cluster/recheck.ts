@@ -88,7 +88,7 @@ async function readAgain(
     ...planned,
     ...now,
     downgrade: await readDowngrade(client, now),
-    ...(planned.disk && { disk, isDiskUnknown: disk === undefined }),
+    ...(planned.disk && { disk, isDiskUnknown: disk === undefined && !planned.disk.isGuess }),
     // The Status of every member has all alarms. Asking for the alarm list would add an entry to the cluster's log.
     alarms: listMemberAlarms(members),
   };

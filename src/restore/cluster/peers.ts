@@ -3,6 +3,7 @@ import { createServer as createHttpsServer } from 'node:https';
 import { isIPv6 } from 'node:net';
 import { formatError, getErrorCode } from '../../errors.ts';
 import type { ClusterMember } from '../../etcd/admin.ts';
+import { parseMembers } from '../../etcd/cluster/data-directory.ts';
 import { explainSelfSigned } from '../../etcd/errors.ts';
 import { getAt } from '../../util/json.ts';
 import { pause, poll } from '../../util/async.ts';
@@ -11,7 +12,6 @@ import {
   listOthers,
   mergePeers,
   parseInitialCluster,
-  parseMembers,
   type Peer,
   type PeerSurvey,
   type RunningCluster,

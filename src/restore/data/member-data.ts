@@ -5,10 +5,11 @@ import { type Database, openDatabase } from '../../bolt/database.ts';
 import { META_PAGES_BYTES, NotADatabase } from '../../bolt/file/layout.ts';
 import { formatError, formatWarning, withCode } from '../../errors.ts';
 import { type ClusterMember, type MemberState, parseAlarm } from '../../etcd/admin.ts';
+import { parseMembers } from '../../etcd/cluster/data-directory.ts';
 import { Message } from '../../etcd/grpc/message.ts';
 import { type Alarm, RAISE_QUOTA } from '../../etcd/types.ts';
 import { exists } from '../../util/fs.ts';
-import { compareNames, parseMembers } from '../plan/members.ts';
+import { compareNames } from '../plan/members.ts';
 import { type RaftSnapshot, readWal, type Wal, type WalIdentity } from './wal.ts';
 
 /** What a member's database says about it. The IDs of the member and its cluster are only in the WAL. */

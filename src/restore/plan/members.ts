@@ -1,25 +1,10 @@
 import { createHash } from 'node:crypto';
 import type { ClusterMember } from '../../etcd/admin.ts';
-import { getAt, getList, getString } from '../../util/json.ts';
 import type { LocalMember } from '../host/member.ts';
 import { argumentError } from './errors.ts';
 
 /** A member's name and address, as --initial-cluster gives them. */
 export type Peer = Pick<ClusterMember, 'name' | 'peerUrls'>;
-
-/** Parses etcd's JSON of one member or of a list. IDs have 64 bits, so they are taken from the source text. */
-export function parseMembers(json: string): ClusterMember[] {
-  const parsed: unknown = JSON.parse(json, (key, value: unknown, context?: { source?: string }) =>
-    key === 'id' ? BigInt(context?.source ?? 0).toString(16) : value,
-  );
-  return [parsed ?? []].flat().map((member) => ({
-    id: getString(member, 'id'),
-    name: getString(member, 'name'),
-    peerUrls: getList(member, 'peerURLs').map(String),
-    clientUrls: getList(member, 'clientURLs').map(String),
-    isLearner: getAt(member, 'isLearner') === true,
-  }));
-}
 
 export const compareNames = (a: Peer, b: Peer): number => (a.name < b.name ? -1 : 1);
 

@@ -90,7 +90,8 @@ const getVersion = ({ status }: Member): string => status?.version ?? '';
 export const NO_THRESHOLD = 'no member reaches a threshold';
 
 /** The part of the cluster's status that decides with a member's sizes. */
-type Sizing = Pick<ClusterStatus, 'quotas' | 'disk' | 'isDiskUnknown'> & { alarms?: ClusterStatus['alarms'] };
+type Sizing = Pick<ClusterStatus, 'quotas' | 'disk' | 'isDiskUnknown'> &
+  Partial<Pick<ClusterStatus, 'alarms' | 'members'>>;
 
 const isAtNoSpace = ({ alarms = [] }: Sizing): boolean => alarms.some(({ type }) => type === 'NOSPACE');
 
@@ -252,20 +253,25 @@ const HEADROOM = 1.15;
 export const computeDiskReserve = ({ status }: Member, expected = 0): number =>
   Math.ceil(Math.max(status?.dbSizeInUse ?? 0, expected) * HEADROOM);
 
-/** Why the member's disk may be too full for a defragmentation; undefined if it is not, or if no check was requested. */
-export function findDiskProblem(
-  member: Member,
-  { disk, isDiskUnknown }: Sizing,
-  expected?: number,
-): string | undefined {
+/**
+ * Why the member's disk may be too full for a defragmentation; undefined if it is not, or if no disk is known. Nodes are usually
+ * built alike, so the disk of this node counts for every member. At NOSPACE, the others are worth a try.
+ */
+export function findDiskProblem(member: Member, cluster: Sizing, expected?: number): string | undefined {
+  const { disk, isDiskUnknown, members = [] } = cluster;
   if (isDiskUnknown)
     return "the free space of ETCD_DATA_DIR could not be checked: set it to etcd's data directory on this node, or unset it";
-  const reserve = computeDiskReserve(member, expected);
-  if (disk === undefined || (disk.memberId ?? member.id) !== member.id || disk.free >= reserve)
-    return undefined;
+  if (disk === undefined) return undefined;
+  const isOwn = (disk.memberId ?? member.id) === member.id;
+  if (!isOwn && isAtNoSpace(cluster)) return undefined;
+  const owner = isOwn ? member : (members.find(({ id }) => id === disk.memberId) ?? member);
+  const reserve = computeDiskReserve(owner, expected);
+  if (disk.free >= reserve) return undefined;
+  const shortage =
+    `has ${formatMebibytes(disk.free)} free, and a defragmentation needs ${formatMebibytes(reserve)} for a second ` +
+    'copy of the live data';
+  if (!isOwn)
+    return `its disk may be as full as that of ${formatMember(owner)}, which ${shortage}: free space on each member's disk`;
   const which = disk.memberId === undefined ? 'the disk of ETCD_DATA_DIR, which may be its own,' : 'its disk';
-  return (
-    `${which} has ${formatMebibytes(disk.free)} free, and a defragmentation needs ${formatMebibytes(reserve)} for a second ` +
-    'copy of the live data: free space on the disk of ETCD_DATA_DIR'
-  );
+  return `${which} ${shortage}: free space on the disk of etcd's data directory`;
 }

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { isBackupFile } from '../../backup/catalog.ts';
+import { isBackupFile, parseBackupName } from '../../backup/catalog.ts';
 import { CLEANUP_FAILED, tryCleanup } from '../../backup/leftovers.ts';
 import type { LossDecision } from '../../backup/loss/decide.ts';
 import { truncateUsage } from '../../backup/manifest.ts';
@@ -23,7 +23,7 @@ import { type BackupGuarantee, findConfirmedSkip } from '../gate.ts';
 import type { BackupSource } from '../plan/backup.ts';
 import { describeComparison } from '../plan/health.ts';
 import type { StepResult } from '../plan/steps.ts';
-import { makeRoom } from '../space.ts';
+import { isStoreTight, makeRoom } from '../space.ts';
 import { OutvotedSource } from './backup/compare.ts';
 import { type LimitedRun, type TakenBackup, takeBackup } from './backup/take.ts';
 
@@ -144,9 +144,22 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
   }
 }
 
-/** Deletes temporary files that are older than a backup may take: no run still writes them. */
-async function removeLeftovers({ store, config, log, signal }: Run): Promise<void> {
-  const files = await tryCleanup(() => store.removeLeftovers(config.backup.timeoutMs, isBackupFile), {
+const isSnapshotName = (name: string): boolean => parseBackupName(name) !== undefined;
+
+/**
+ * Deletes temporary files that are older than a backup may take: no run still writes them. If space is short, the holder of the
+ * lock also deletes newer snapshots. Otherwise it leaves them, because they can belong to another cluster with this name.
+ */
+async function removeLeftovers(run: Run): Promise<void> {
+  const { store, config, lock, log, signal } = run;
+  const remove = async (): Promise<string[]> => {
+    const old = await store.removeLeftovers(config.backup.timeoutMs, isBackupFile);
+    const isShort = await withAbort(isStoreTight(run), signal).catch(ignoreStoreFailure);
+    if (lock.identity === undefined || !isShort) return old;
+    // Of any age: the clock of a share can be ahead.
+    return [...old, ...(await store.removeLeftovers(-Infinity, isSnapshotName))];
+  };
+  const files = await tryCleanup(remove, {
     signal,
     onFailure: (reason) => log.warn({ reason }, CLEANUP_FAILED),
   });

@@ -195,13 +195,14 @@ function warnOfDamage({ to, recorder }: Task, { ignored }: Outdated, copied: rea
 }
 
 async function copyOne(
-  { from, to, cluster, copy, log, recorder }: Task,
+  { from, to, cluster, config, copy, log, recorder }: Task,
   original: { entry: CatalogEntry; manifest: Manifest },
   copies: readonly CatalogEntry[],
 ): Promise<undefined> {
   const { name, storedSize } = original.entry;
-  const reserve = await findReserve(cluster, copy.config);
-  if (reserve !== undefined) await checkReserve(to.store, reserve, storedSize ?? 0);
+  // The size of a copy is known, so only etcd and kubelet need a reserve.
+  const reserve = await findReserve({ cluster, config }, copy.config, 0);
+  if (reserve.bytes > 0) await checkReserve(to.store, reserve, storedSize ?? 0);
   const there = copies.find((one) => one.name === name);
   const onRead = createProgressReporter(storedSize ?? 0, ({ percent }) =>
     recorder.showProgress(`${percent} % of ${name}`),

@@ -119,7 +119,7 @@ async function recordPauses({ client, cluster, config }: Run, pauses: readonly P
   if (connection) await writePauses(connection, [...useful.toReversed(), ...(cluster.pauses ?? [])]);
 }
 
-/** The members that are worth it, and why others that are must be left alone. One full disk does not stop the others. */
+/** The members that are worth it, and why others that are must be left alone. */
 function pickMembers({ config, expected, recorder }: Defragmentation, cluster: ClusterStatus) {
   const picked: Member[] = [];
   const refused: Diagnostic[] = [];

@@ -140,7 +140,7 @@ test('a wrong password, or a user without the root role, exits with 2', async ()
 
 test('a store that is full, read-only, or of another user exits with 4', async () => {
   await using disk = await mountTmpfs(path('disk'), 'size=64k');
-  const small = { ...env, BACKUP_STORE: `file://${disk.path}` };
+  const small = { ...env, BACKUP_STORE: `file://${disk.path}`, BACKUP_COMPRESSION: 'none' };
   assertMentions(await assertCheck(small, 4, 'failed store space: store-full'), 'disk/prod');
   assert.deepEqual(await readdir(disk.path), []);
   await disk.remount('ro,size=64m');

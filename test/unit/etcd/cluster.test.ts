@@ -10,7 +10,8 @@ import {
   canReportQuota,
   explainDefragRisk,
 } from '../../../src/etcd/versions.ts';
-import { findDisk, findLocalMember, parseWalIdentity } from '../../../src/etcd/cluster/disk.ts';
+import { parseWalIdentity } from '../../../src/etcd/cluster/data-directory.ts';
+import { findDisk, findLocalMember } from '../../../src/etcd/cluster/disk.ts';
 import { classifyAddresses } from '../../../src/etcd/cluster/addresses.ts';
 import { listCodes, type Diagnostic } from '../../../src/errors.ts';
 import { fakeMember } from '../../support/etcd/cluster-status.ts';

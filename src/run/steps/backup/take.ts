@@ -3,7 +3,7 @@ import { createEncoding, storeFiles, writeManifest, writeVerified } from '../../
 import type { LossDecision } from '../../../backup/loss/decide.ts';
 import type { Manifest } from '../../../backup/manifest.ts';
 import { type VerifiedBackup, WrongSnapshot } from '../../../backup/verify.ts';
-import { checkAnnouncedSize, checkSpace } from '../../../backup/write.ts';
+import { checkAnnouncedSize } from '../../../backup/write.ts';
 import { formatError, listMessages } from '../../../errors.ts';
 import type { Connection } from '../../../etcd/client/connection.ts';
 import { countKeys } from '../../../etcd/client/keys.ts';
@@ -51,7 +51,7 @@ export interface TakenBackup {
  * its manifest. A failure leaves no file behind.
  */
 export async function takeBackup(task: BackupTask): Promise<TakenBackup> {
-  const { client, cluster, config, connection, member, store, log, signal } = task;
+  const { client, config, connection, member, store, log, signal } = task;
   const origin = await withAbort(readOrigin(task), signal);
   const { compression, recipients } = config.backup;
   const encoding = await createEncoding(compression, recipients);
@@ -65,13 +65,10 @@ export async function takeBackup(task: BackupTask): Promise<TakenBackup> {
   let pendingFiles: PendingFile | undefined;
   try {
     await checkAnnouncement(task, snapshot);
-    await checkSpace(store, announcedBytes);
-    const reserve = await withAbort(findReserve(cluster, config.backup.store), signal);
-    // The compressed size is not known yet; each write checks the reserve again.
-    const minBytes = compression === 'none' ? announcedBytes : 0;
-    if (reserve !== undefined) await checkReserve(store, reserve, minBytes);
-    const created = await store.create(name, announcedBytes);
-    pending = reserve === undefined ? created : withReserve(created, store, reserve);
+    const reserve = await withAbort(findReserve(task, config.backup.store, announcedBytes), signal);
+    // The compressed size is not known yet, so the backup is tried until it reaches the reserve.
+    await checkReserve(store, reserve, compression === 'none' ? announcedBytes : 0);
+    pending = withReserve(await store.create(name, announcedBytes), store, reserve);
     const onRead = createProgressReporter(announcedBytes, (fields) => log.info(fields, 'backup progress'));
     let streamed = began;
     const { proof, digests } = await writeVerified(snapshot.chunks, encoding, pending, {

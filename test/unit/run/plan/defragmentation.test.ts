@@ -244,7 +244,7 @@ test('a member must vote, respond, and have free disk space for its live data pl
   assertDecisions(t, {
     'enough space': [decideOnDisk('a', 115.001), 'do'],
     'too little space': [decideOnDisk('a', 114.9), 'refused etcd-disk-full'],
-    "another member's disk is full": [decideOnDisk('b', 0), 'do'],
+    "another member's disk is full": [decideOnDisk('b', 0), 'refused etcd-disk-full'],
     'a full disk and nothing to reclaim': [decideOnDisk('a', 0, 199), NOT_NEEDED],
     learner: [
       decideOn(fakeMember('d', { learner: true, status: { dbSizeInUse: 1 } })),

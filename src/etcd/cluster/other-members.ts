@@ -1,0 +1,40 @@
+import { mapConcurrently } from '../../util/async.ts';
+import { classifyAddresses, isLoopback } from './addresses.ts';
+import { readListedMembers, readWalState, withDiskTimeout } from './data-directory.ts';
+import { type Dialer, isResponder, MAX_PARALLEL_DIALS, type Responder, type Responders } from './dialer.ts';
+import { isUnanswered } from './first-contact.ts';
+
+/**
+ * Finds the other members if the one on this machine is down, at the addresses in its data directory. That directory can be stale,
+ * or belong to another etcd. So it counts only if a silent endpoint is that of its member, and the cluster still lists the member.
+ */
+export async function findOtherMembers(dialer: Dialer, given: Responders): Promise<Responder[]> {
+  const { dataDir, discoverMembers, endpoints } = dialer.settings;
+  if (dataDir === undefined || !discoverMembers) return [];
+  const read = () => Promise.all([readWalState(dataDir.path), readListedMembers(dataDir.path)]);
+  const [owner, members = []] = (await withDiskTimeout(read).catch(() => undefined)) ?? [];
+  const own = members.find(({ id }) => id === owner?.memberId);
+  if (owner === undefined || own === undefined) return [];
+
+  const ownUrls = classifyAddresses(own, endpoints).endpoints;
+  const isDown = [...given].some(
+    ([endpoint, result]) => isUnanswered(result) && ownUrls.some((url) => leadsTo(endpoint, url)),
+  );
+  if (!isDown) return [];
+
+  const others = members
+    .filter((member) => member !== own)
+    .flatMap((member) => classifyAddresses(member, endpoints).endpoints);
+  const dialed = await mapConcurrently(others, MAX_PARALLEL_DIALS, (url) =>
+    dialer.dialAdvertised(url, false),
+  );
+  return dialed
+    .filter(isResponder)
+    .filter(
+      (one) => one.status.clusterId === owner.clusterId && one.members?.some(({ id }) => id === own.id),
+    );
+}
+
+/** Whether an endpoint is the address of a member on this machine, or its port on loopback. */
+const leadsTo = (endpoint: string, advertised: string): boolean =>
+  endpoint === advertised || (isLoopback(endpoint) && new URL(endpoint).port === new URL(advertised).port);
