@@ -1,6 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
-import { LOCK_KEY, NODES_PREFIX, PAUSES_KEY, RESTORE_PREFIX, TIMELINE_KEY } from '../util/etcd-keys.ts';
+import {
+  LOCK_KEY,
+  NODES_PREFIX,
+  PAUSES_KEY,
+  RESTORE_PREFIX,
+  STORES_PREFIX,
+  TIMELINE_KEY,
+} from '../util/etcd-keys.ts';
 import type { Entry, EntryVisitor } from './leaves.ts';
 
 /** The position of a user's key in a buffer. */
@@ -9,8 +16,8 @@ type KeyBytes = Pick<Entry, 'bytes' | 'keyAt' | 'keyLength'>;
 export const hasKeyPrefix = ({ bytes, keyAt, keyLength }: KeyBytes, prefix: Buffer): boolean =>
   keyLength >= prefix.length && prefix.compare(bytes, keyAt, keyAt + prefix.length) === 0;
 
-const OWN_PREFIXES = [LOCK_KEY, NODES_PREFIX, PAUSES_KEY, RESTORE_PREFIX, TIMELINE_KEY].map((prefix) =>
-  Buffer.from(prefix),
+const OWN_PREFIXES = [LOCK_KEY, NODES_PREFIX, PAUSES_KEY, RESTORE_PREFIX, STORES_PREFIX, TIMELINE_KEY].map(
+  (prefix) => Buffer.from(prefix),
 );
 const OWN_FIRST_BYTE = LOCK_KEY.charCodeAt(0);
 

@@ -37,6 +37,12 @@ test('the next run after a bucket was emptied takes its backup, and warns', asyn
   await backUp(env, 0);
 });
 
+test("the record of the store is not counted as a user's key", async () => {
+  const env = inBucket('counted');
+  await backUp(env, 0);
+  assert.equal(getReport(await runJob(env)).usage?.total.keys, 0);
+});
+
 test('a new prefix, cluster name or server has no warning', async () => {
   await backUp(inBucket('moved'), 0);
   await backUp(inBucket('moved', 'new'), 0);

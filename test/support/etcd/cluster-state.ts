@@ -10,8 +10,13 @@ export interface ClusterState {
   alarms: string[];
 }
 
-/** A request for the keys below `etcd-upkeep/`. */
-const OWN_KEYS = { key: btoa('etcd-upkeep/'), range_end: btoa('etcd-upkeep0'), serializable: true };
+/** A request for the keys below `etcd-upkeep/` that were written after a revision. */
+const selectOwnKeys = (after: number) => ({
+  key: btoa('etcd-upkeep/'),
+  range_end: btoa('etcd-upkeep0'),
+  serializable: true,
+  min_mod_revision: after + 1,
+});
 
 interface HashKV {
   hash: unknown;
@@ -59,7 +64,9 @@ export async function assertUntouched(
       hash,
       `${member.name} holds other data or history`,
     );
-    const { kvs } = await callGateway(member.httpUrl, cluster.access, 'kv/range', { body: OWN_KEYS });
+    const { kvs } = await callGateway(member.httpUrl, cluster.access, 'kv/range', {
+      body: selectOwnKeys(before.revision),
+    });
     assert.equal(kvs, undefined, `a lock was left at ${member.name}`);
   }
 }

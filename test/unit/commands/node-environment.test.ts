@@ -54,10 +54,11 @@ test('the node environment comes from the newest run, without the settings of a 
   assert.deepEqual(env, { BACKUP_STORE: '/srv/backups', BACKUP_COPY_STORE: '/mnt/nfs/a b' });
 });
 
+const readGuess = async (files: Record<string, string>) => (await load(files)).env['ETCD_DEFAULT_DATA_DIR'];
+
 test("the default data directory is the node's path of the release's mount, or kubeadm's without a release", async () => {
   const run = describeContainer(1, ['ETCD_DEFAULT_DATA_DIR=/etcd-data'], { '/etcd-data': '/srv/etcd' });
   const data = { 'var/lib/etcd/member/snap/db': '' };
-  const readGuess = async (files: Record<string, string>) => (await load(files)).env['ETCD_DEFAULT_DATA_DIR'];
   assert.equal(await readGuess({ ...data, 'state/run-a.json': run }), '/srv/etcd');
   assert.equal(await readGuess(data), '/var/lib/etcd');
   assert.equal(await readGuess({ ...data, 'state/run-a.json': describeContainer(1, []) }), undefined);
