@@ -26,6 +26,7 @@ import type { Config, CopyConfig } from '../../config/config.ts';
 import { type Diagnostic, isBug, toDiagnostic, withCode } from '../../errors.ts';
 import { openStore } from '../../storage/open.ts';
 import { RetainedError } from '../../storage/store.ts';
+import { withAbort } from '../../util/async.ts';
 import { pluralize } from '../../util/format.ts';
 import { createProgressReporter } from '../../util/progress.ts';
 import type { Run, RunContext } from '../context.ts';
@@ -52,11 +53,11 @@ export async function copyToSecondStore(config: Config, context: RunContext): Pr
   const expected = { cluster: cluster.name, clusterId: cluster.id, lineage: clusterStatus.lineage };
   const from = { store: await openStore(config.backup.store, cluster.name, signal), ...expected };
   const to = { store: await openStore(copy.config, cluster.name, signal), ...expected };
-  const task: Task = { ...context, from, to, own: backup.name, config, copy, cluster: clusterStatus };
+  const task: Task = { ...context, from, to, own: backup.name, config, copy, cluster: clusterStatus, signal };
   const progress: Progress = { copied: 0 };
   let failure: Diagnostic | undefined;
   try {
-    await copyAll(task, progress, signal);
+    await copyAll(task, progress);
   } catch (error) {
     if (isBug(error)) recorder.recordError(error);
     failure = explainFailure(error, { copy, isLate: timeout.aborted && !context.signal.aborted });
@@ -91,7 +92,7 @@ export async function copyToSecondStore(config: Config, context: RunContext): Pr
   context.log[status === 'done' ? 'info' : 'warn']({ copy: report }, `copy ${status}`);
 }
 
-interface Task extends Pick<Run, 'config' | 'cluster' | 'log' | 'recorder'> {
+interface Task extends Pick<Run, 'config' | 'cluster' | 'log' | 'recorder' | 'signal'> {
   from: OwnRepository;
   to: OwnRepository;
   /** The name of this run's backup. */
@@ -108,8 +109,8 @@ function explainFailure(error: unknown, { copy, isLate }: { copy: CopyConfig; is
   return withCode(code, error instanceof UnreadableSource ? message : copy.withCopyNames(message));
 }
 
-async function copyAll(task: Task, progress: Progress, signal: AbortSignal): Promise<void> {
-  const { from, to, own, copy, config, log, recorder } = task;
+async function copyAll(task: Task, progress: Progress): Promise<void> {
+  const { from, to, own, copy, config, log, recorder, signal } = task;
   const stores: Stores = { from: from.store, to: to.store };
   const cleanup: CleanupContext = {
     signal,
@@ -195,13 +196,13 @@ function warnOfDamage({ to, recorder }: Task, { ignored }: Outdated, copied: rea
 }
 
 async function copyOne(
-  { from, to, cluster, config, copy, log, recorder }: Task,
+  { from, to, cluster, config, copy, log, recorder, signal }: Task,
   original: { entry: CatalogEntry; manifest: Manifest },
   copies: readonly CatalogEntry[],
 ): Promise<undefined> {
   const { name, storedSize } = original.entry;
   // The size of a copy is known, so only etcd and kubelet need a reserve.
-  const reserve = await findReserve({ cluster, config }, copy.config, 0);
+  const reserve = await withAbort(findReserve({ cluster, config }, copy.config, 0), signal);
   if (reserve.bytes > 0) await checkReserve(to.store, reserve, storedSize ?? 0);
   const there = copies.find((one) => one.name === name);
   const onRead = createProgressReporter(storedSize ?? 0, ({ percent }) =>

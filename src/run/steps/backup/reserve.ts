@@ -55,7 +55,7 @@ const readDisk = (path: string): Promise<Disk | undefined> =>
     const { dev: device } = await stat(path);
     const space = await readSpace(path);
     return space && { device, ...space };
-  }).catch(() => undefined);
+  }, path).catch(() => undefined);
 
 /** etcd allocates its WAL in files of this size, and exits if the next one does not fit. */
 const WAL_FILE_BYTES = 64_000_000;
