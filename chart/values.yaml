@@ -89,7 +89,7 @@ objectCounts: true
 objectPrefix: /registry/
 
 etcd:
-  # -- Client URLs of the members. With several control-plane nodes, add them all, and keep 127.0.0.1.
+  # -- Client URLs of the members. One that responds is enough. Without a data directory (see `dataDir`), list them all.
   endpoints:
     - https://127.0.0.1:2379
   # -- Also use advertised URLs
@@ -105,10 +105,12 @@ etcd:
   preferReportedQuota: false
   # -- Maximum member count. The chart uses it to calculate `activeDeadlineSeconds`.
   members: 5
-  # -- etcd's data directory on the node. If set, a run checks the free space on its own node. On kubeadm, it is the
-  # `hostPath` of the data volume in `etcd.yaml`, by default `/var/lib/etcd`.
-  # The mount is read-only, but the directory contains every Secret of the cluster. Only root can read it.
+  # -- etcd's data directory on the node. If empty, that of the distribution. A run checks its free space, and finds the other
+  # members there if its own is down. The chart recognizes kubeadm, Kubespray, k3s, RKE2, k0s and minikube by `tls.hostPath`, and
+  # mounts no default otherwise. A run ignores a default without this cluster's data. If a path that you set has none, it does not defragment.
   dataDir: ""
+  # -- Mount that directory. The mount is read-only, but the directory contains every Secret of the cluster.
+  mountDataDir: true
   tls:
     # -- Use TLS certificates
     enabled: true

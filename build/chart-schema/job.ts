@@ -43,6 +43,7 @@ const etcd = object({
   ),
   members: is.positive,
   dataDir: is.optionalHostFile,
+  mountDataDir: is.flag,
   tls: object({
     enabled: is.flag,
     hostPath: object({ cacert: is.hostFile, cert: is.optionalHostFile, key: is.optionalHostFile }),

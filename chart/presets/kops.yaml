@@ -10,6 +10,7 @@ etcd:
       cacert: /srv/kubernetes/kube-apiserver/etcd-ca.crt
       cert: /srv/kubernetes/kube-apiserver/etcd-client.crt
       key: /srv/kubernetes/kube-apiserver/etcd-client.key
+  # A run checks no disk space, because etcd's data directory has another path on each node.
 # The members' names resolve only in etcd-manager's pod, and their certificates do not include the node IPs. With several
 # control-plane nodes, list etcd-MEMBER.internal.CLUSTER for each of the cluster's etcdMembers, with the IP of the node in that
 # member's instance group. With one node, set this to [].

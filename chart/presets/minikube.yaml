@@ -5,6 +5,5 @@ etcd:
       cacert: /var/lib/minikube/certs/etcd/ca.crt
       cert: /var/lib/minikube/certs/etcd/healthcheck-client.crt
       key: /var/lib/minikube/certs/etcd/healthcheck-client.key
-  dataDir: /var/lib/minikube/etcd
 backup:
   hostPath: /data/etcd-upkeep # minikube keeps /data when it restarts, but may lose /var/backups

@@ -48,6 +48,7 @@ etcd:
   preferReportedQuota: false
   members: 5
   dataDir: ""
+  mountDataDir: true
   tls:
     enabled: true
     hostPath:

@@ -35,6 +35,7 @@
 {{- $_ := set .Derived "hasNodeCertificates" (all $tls.enabled (not $tls.existingSecret) (or $tls.hostPath.cert (not (or $tls.ca.existingSecret $tls.ca.existingConfigMap)))) }}
 {{- $isLocal := dig "ETCDCTL_ENDPOINTS" (join "," $values.etcd.endpoints) $extraEnv | regexMatch "127[.]0[.]0[.]1|localhost|\\[::1]|//[$][(]" }}
 {{- $_ := set .Derived "usesNodeEtcd" (any .Derived.hasNodeCertificates (and $values.hostNetwork $isLocal) $values.etcd.dataDir) }}
+{{- include "etcd-upkeep.deriveDataDir" . }}
 {{- /* backup.hostPath by default, and in the presets. */}}
 {{- $_ := set .Derived "defaultHostPaths" (list .Derived.defaults.backup.hostPath "/var/backups/upkeep" "/data/etcd-upkeep") }}
 {{- $names := dict }}

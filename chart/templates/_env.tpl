@@ -51,8 +51,8 @@ less. The chart's defaults are those of the program.
 {{- end }}
 {{- end }}
 {{- $_ := set $variables "ETCD_UPKEEP_NODE_SUBPATHS" (include "etcd-upkeep.hostSubPaths" .Values) }}
-{{- if .Values.etcd.dataDir }}
-{{- $_ := set $variables "ETCD_DATA_DIR" "/etcd-data" }}
+{{- if .Derived.dataDir }}
+{{- $_ := set $variables (ternary "ETCD_DEFAULT_DATA_DIR" "ETCD_DATA_DIR" (empty .Values.etcd.dataDir)) "/etcd-data" }}
 {{- end }}
 {{- if .Values.metrics.textfile.enabled }}
 {{- $_ := set $variables "METRICS_TEXTFILE" (printf "/textfile/%s.prom" (include "etcd-upkeep.fullname" .)) }}

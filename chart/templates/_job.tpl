@@ -151,14 +151,18 @@ Helm stores the release in a Secret. Arguments: root, env.
 {{- end }}
 {{- end }}
 {{- end }}
-{{- with .Values.etcd.dataDir }}
+{{- with .Derived.dataDir }}
 - name: etcd-data
   mount: { mountPath: /etcd-data, readOnly: true }
   hostPath:
     path: {{ . | quote }}
-    # A wrong path must not prevent a backup, so a missing directory is created. If it contains no data of this
-    # cluster, the job warns and does not defragment.
+    {{- /*
+    A wrong path must not prevent a backup, so a missing directory is created. kubelet would also do that on a node where the pod
+    cannot start. Without a type, the container runtime does it, and only on a node that has the certificates.
+    */}}
+    {{- if $.Values.etcd.dataDir }}
     type: DirectoryOrCreate
+    {{- end }}
 {{- end }}
 {{- with and .Values.metrics.textfile.enabled .Values.metrics.textfile.hostPath }}
 - name: textfile

@@ -14,13 +14,9 @@ image:
 #     --docker-server=HOST --docker-username=USER --docker-password=PASSWORD
 # imagePullSecrets: [registry]
 
-etcd:
-  endpoints:
-    - https://127.0.0.1:2379 # keep this line: it still works after the nodes are replaced
-    # With several control-plane nodes, add one line for each member. A run then also works if etcd on its own node is down.
-    # - https://10.0.0.1:2379
-  # etcd's data directory on the nodes. A run checks its free space only on its own node, so also alert on full disks.
-  dataDir: /var/lib/etcd
+# Set this if etcd's data is not in /var/lib/etcd. A run checks its free space, and finds the other members there.
+# etcd:
+#   dataDir: /mnt/etcd
 
 # By default, a defragmentation pauses a member for as long as it takes. Writes fail after 7 seconds (docs/pauses.md).
 # defrag:

@@ -84,7 +84,7 @@ describe("etcd's CA", () => {
       assert.deepEqual(at('ETCDCTL_CACERT'), ca);
       assert.deepEqual(at('ETCDCTL_CERT'), cert);
       assert.equal(getValue(run, 'ETCDCTL_KEY') === undefined, cert === undefined);
-      const others = pod.volumes?.filter(({ name }) => /^(pki|etcd-)/.test(name)) ?? [];
+      const others = pod.volumes?.filter(({ name }) => /^(pki|etcd-(?!data))/.test(name)) ?? [];
       assert.equal(others.length, cert === undefined ? 1 : 'hostPath' in Object(cert) ? 3 : 2);
     });
   }

@@ -221,6 +221,7 @@ describe('the environment', () => {
       'ETCDCTL_CACERT',
       'ETCDCTL_CERT',
       'ETCDCTL_KEY',
+      'ETCD_DEFAULT_DATA_DIR',
       'GUARD_MIN_PAUSE',
       'NODE_BACKUP_DIR',
     ]);

@@ -100,8 +100,8 @@ test('the notes have exactly the warnings that apply to the values', async (t) =
 /** Values that cause a piece of advice, a part of it, and the flags that follow it if it does not print them. */
 const ADVICE: [values: object, part: string, ...flags: string[]][] = [
   [{}, 'choose one node'],
-  [{}, 'several control-plane nodes'],
-  [{}, 'data directory'],
+  [{ etcd: { mountDataDir: false } }, 'several control-plane nodes'],
+  [{ etcd: { tls: SECRET.etcd.tls } }, 'data directory'],
   [{ nodeSelector: { 'kubernetes.io/arch': 'arm64' } }, 'require the control plane'],
   [{ image: { tag: '0.1.0' } }, 'image.tag'],
   [{ etcd: { endpoints: ['https://10.0.0.1:2379'] } }, 'etcd.endpoints'],

@@ -82,6 +82,7 @@ test('the default static pod needs only the files of kubeadm', async () => {
       '/etc/kubernetes/pki/etcd/ca.crt',
       '/etc/kubernetes/pki/etcd/healthcheck-client.crt',
       '/etc/kubernetes/pki/etcd/healthcheck-client.key',
+      '/var/lib/etcd',
       '/var/backups/etcd-upkeep',
     ],
   );

@@ -55,16 +55,10 @@ async function fail(code: string): Promise<string> {
 
 const findValue = (error: string): string => `--set '${find(/(?<=in the chart: )[^ )]+/, error)}'`;
 
-test('every --set in the notes works, also with other tolerations and after the nodes were replaced', async () => {
+test('the --set in the notes works, also with other tolerations', async () => {
   await begin({ tolerations: [{ key: 'dedicated', operator: 'Exists' }], guard: { enabled: true } });
-  const flags = notes.match(/--set\S* \S+=.*/g) ?? [];
-  assert.equal(flags.length, 3, notes);
-  for (const flag of flags) {
-    // Nothing listens on these addresses.
-    const filled = flag.replaceAll(/IP(\d)/g, '127.0.1.$1').replace('NODE', node.name);
-    await change(filled.replace('/var/lib/etcd', node.etcd.member(0).dataDir));
-    await succeed();
-  }
+  await change(find(/--set\S* \S+=.*/, notes).replace('NODE', node.name));
+  await succeed();
   await succeed(`${RELEASE}-guard`);
   assert.doesNotMatch(notes, /--set\S* \S+=|WARNING/);
 });

@@ -38,7 +38,6 @@ test('the installation guide ends with a backup that the new key decrypts', asyn
   const file = join(folder, 'etcd-upkeep.yaml');
   const values = (await readFile(file, 'utf8'))
     .replace(/tag: .*/, `tag: ${tag}`)
-    .replace(/dataDir: .*/, `dataDir: ${node.etcd.member(0).dataDir}`)
     .replace(/store: .*/, `store: s3://${BUCKET}/etcd?forcePathStyle=true`)
     .replace(/region: .*/, 'region: us-east-1')
     .replace(/# endpoint: .*/, `endpoint: ${s3.url}`)
@@ -63,7 +62,6 @@ test('the recipes for kind and minikube work on the test node, with its paths in
   const certs = await node.makeFolder('minikube/certs');
   await type(`cp -a ${node.etcdPki} ${certs}/etcd`);
   const preset = read('chart/presets/minikube.yaml')
-    .replace('/var/lib/minikube/etcd', node.etcd.member(0).dataDir)
     .replaceAll('/var/lib/minikube/certs', certs)
     .replace('/data/', '/var/backups/');
   await writeFile(join(folder, 'minikube.yaml'), preset);
