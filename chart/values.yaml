@@ -51,8 +51,9 @@ timeZone: Etc/UTC
 suspend: false
 # -- Start a run on installation. That run also binds the PVC. The next upgrade deletes its Job.
 runOnInstall: false
-# -- How late a run may start. If the cluster is off for longer after a run is due, Kubernetes skips that run without an Event.
-startingDeadlineSeconds: 7200
+# -- How late a Job may start. If empty, there is no limit. The last missed run, backup and drill then start as soon as they can: when
+# the cluster comes up or `suspend` ends, and if a new schedule was due since the last Job. With a limit, Kubernetes skips them without an Event.
+startingDeadlineSeconds:
 # -- Deadline of a run's Job. It includes all retries. If empty, the chart adds up the timeouts.
 activeDeadlineSeconds:
 # -- Retries of a failed run. Exit codes 2, 5 and 6 are not retried. Evictions do not count.

@@ -21,7 +21,7 @@ schedule: ""
 timeZone: Etc/UTC
 suspend: false
 runOnInstall: false
-startingDeadlineSeconds: 7200
+startingDeadlineSeconds: null
 activeDeadlineSeconds: null
 backoffLimit: 3
 successfulJobsHistoryLimit: 3

@@ -3,7 +3,10 @@ Schedules and deadlines. The schedules that the chart chooses avoid the minutes 
 volume, and a check that starts together with a run sees no lock yet.
 */}}
 
-{{/* The fields that the scheduled CronJobs share, except the schedule. Arguments: root, historyLimits, concurrencyPolicy. */}}
+{{/*
+The fields that the scheduled CronJobs share, except the schedule.
+Arguments: root, historyLimits, concurrencyPolicy, and optionally defaultDeadline.
+*/}}
 {{- define "etcd-upkeep.cronJobSpec" -}}
 {{- with .root.Values }}
 {{- if .timeZone -}}
@@ -11,7 +14,9 @@ timeZone: {{ .timeZone | quote }}
 {{ end -}}
 suspend: {{ .suspend }}
 concurrencyPolicy: {{ $.concurrencyPolicy }}
-startingDeadlineSeconds: {{ int64 .startingDeadlineSeconds }}
+{{- with .startingDeadlineSeconds | default $.defaultDeadline }}
+startingDeadlineSeconds: {{ include "etcd-upkeep.toInteger" . }}
+{{- end }}
 {{- end }}
 successfulJobsHistoryLimit: {{ int64 .historyLimits.successfulJobsHistoryLimit }}
 failedJobsHistoryLimit: {{ int64 .historyLimits.failedJobsHistoryLimit }}

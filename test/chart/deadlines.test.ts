@@ -29,9 +29,9 @@ async function renderSeconds(
 
 const DEFAULTS = [
   // One pair for the run, and one for the guard, which can become a run.
+  ['activeDeadlineSeconds: 21650', 'terminationGracePeriodSeconds: 60'],
   ['startingDeadlineSeconds: 7200', 'activeDeadlineSeconds: 21650', 'terminationGracePeriodSeconds: 60'],
-  ['startingDeadlineSeconds: 7200', 'activeDeadlineSeconds: 21650', 'terminationGracePeriodSeconds: 60'],
-  ['startingDeadlineSeconds: 7200', 'activeDeadlineSeconds: 7260', 'terminationGracePeriodSeconds: 10'],
+  ['activeDeadlineSeconds: 7260', 'terminationGracePeriodSeconds: 10'],
   ['activeDeadlineSeconds: 3600'],
 ]
   .flat()

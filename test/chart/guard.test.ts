@@ -32,6 +32,7 @@ test("the guard exists by default, and its Jobs differ from a run's only in the 
     {
       ...run,
       concurrencyPolicy: 'Allow',
+      startingDeadlineSeconds: 7200,
       successfulJobsHistoryLimit: 1,
       failedJobsHistoryLimit: 1,
       jobTemplate: undefined,

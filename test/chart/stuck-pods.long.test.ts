@@ -2,7 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { type ApiServer, startApiServer } from '../support/kubernetes/apiserver.ts';
-import { CHART, type CronJob, getCronJob, getPod, render, runHelm } from '../support/kubernetes/chart.ts';
+import {
+  CHART,
+  type Component,
+  type CronJob,
+  getCronJob,
+  getPod,
+  render,
+  runHelm,
+} from '../support/kubernetes/chart.ts';
 import { startControllers } from '../support/kubernetes/controllers.ts';
 import { CONTROL_PLANE } from '../support/kubernetes/kubeadm.ts';
 import { apply } from '../support/kubernetes/pods.ts';
@@ -316,20 +324,29 @@ test('the notes warn of exactly the tolerations that put a run on an unreachable
   assert.equal((await install(advised)).node, 'cp-2');
 });
 
-test('a run that was due four hours ago starts only with the startingDeadlineSeconds of the manual', async () => {
+test('after an outage, the last missed run, backup or drill starts once, unless the values set a deadline', async () => {
   await using cluster = await startKubernetes();
   const { api } = cluster;
   const kubectl = (...args: string[]) => api.kubectl(`--namespace=${namespace}`, ...args);
   const due = new Date(Date.now() - DAY_MS / 6);
-  const daily = { schedule: `${due.getUTCMinutes()} ${due.getUTCHours()} * * *`, timeZone: 'Etc/UTC' };
-  const status = { lastScheduleTime: new Date(due.getTime() - DAY_MS) };
-  for (const [name, more] of Object.entries({ default: {}, raised: { startingDeadlineSeconds: 86_400 } })) {
-    await apply(api, {
-      ...getCronJob(await render({ values: { ...daily, ...more } })),
-      metadata: { name, namespace },
-    });
+  const schedule = `${due.getUTCMinutes()} ${due.getUTCHours()} * * *`;
+  const earlier = new Date(due.getTime() - 2 * DAY_MS);
+  const weekly = `${due.getUTCMinutes()} ${due.getUTCHours()} * * ${earlier.getUTCDay()}`;
+  // Kubernetes treats more than 100 missed times differently.
+  const cases: [name: string, values: object, daysOff: number, component?: Component][] = [
+    ['limited', { schedule, startingDeadlineSeconds: 7200 }, 1],
+    ['night', { schedule }, 1],
+    ['months', { schedule }, 200],
+    ['weekly', { schedule: weekly }, 9],
+    ['backup', { backup: { schedule } }, 1, 'backup'],
+    ['drill', { drill: { enabled: true, schedule } }, 1, 'drill'],
+  ];
+  for (const [name, values, daysOff, component] of cases) {
+    await apply(api, { ...getCronJob(await render({ values }), component), metadata: { name, namespace } });
+    const status = { lastScheduleTime: new Date(due.getTime() - daysOff * DAY_MS) };
     await kubectl('patch', 'cronjob', name, '--subresource=status', `--patch=${JSON.stringify({ status })}`);
   }
-  await waitUntil('the missed run has a pod', async () => (await listPods(api, 'raised')).length > 0);
-  assert.doesNotMatch(await kubectl('get', 'jobs,events', '--output=name'), /\/default/);
+  const listJobs = async () => (await kubectl('get', 'jobs', '--output=name')).match(/(?<=\/)[a-z]+/g) ?? [];
+  await waitUntil('the missed Jobs exist', async () => (await listJobs()).length >= 5);
+  assert.deepEqual(await listJobs(), ['backup', 'drill', 'months', 'night', 'weekly']);
 });
