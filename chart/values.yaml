@@ -168,8 +168,8 @@ backup:
   # it.
   hostPath: /var/backups/etcd-upkeep
   persistence:
-    # -- Use a PVC instead of `hostPath`. Runs can then start only in the volume's zone. The PVC survives `helm uninstall`, and
-    # a new release with the same name reuses it.
+    # -- Use a PVC instead of `hostPath`. Runs can then start only in the volume's zone. Helm and Argo CD do not delete the PVC,
+    # and a new release with the same name reuses it.
     enabled: false
     # -- Existing PVC to use. If empty, the chart creates one.
     existingClaim: ""

@@ -47,6 +47,15 @@ kind: PersistentVolumeClaim
 metadata:
   {{- /* By default, backups are kept when the release is uninstalled. */}}
   {{- $annotations := merge (deepCopy $persistence.annotations) (dict "helm.sh/resource-policy" "keep") }}
+  {{- if eq (get $annotations "helm.sh/resource-policy") "keep" }}
+  {{- /* Argo CD has its own options for that. They share an annotation with those in the values. */}}
+  {{- $key := "argocd.argoproj.io/sync-options" }}
+  {{- $options := dig $key (get .Values.commonAnnotations $key) $annotations | toString }}
+  {{- range list "Prune=" "Delete=" }}
+  {{- if not (contains . $options) }}{{ $options = printf "%s,%sfalse" $options . | trimPrefix "," }}{{ end }}
+  {{- end }}
+  {{- $_ := set $annotations $key $options }}
+  {{- end }}
   {{- include "etcd-upkeep.metadata" (dict "root" . "name" $name "annotations" $annotations) | nindent 2 }}
 spec:
   accessModes:

@@ -40,7 +40,8 @@ const getComponent = (place: string): Record<string, string> => {
   return component === undefined ? {} : { [COMPONENT]: component };
 };
 
-const KEEP = { 'helm.sh/resource-policy': 'keep' };
+const SYNC_OPTIONS = 'argocd.argoproj.io/sync-options';
+const KEEP = { 'helm.sh/resource-policy': 'keep', [SYNC_OPTIONS]: 'Prune=false,Delete=false' };
 const DELETE = { 'helm.sh/resource-policy': 'delete' };
 
 async function renderMetadata(values: object): Promise<Record<string, Metadata>> {
@@ -183,4 +184,18 @@ test("a subchart accepts its parent's global values", async () => {
   const text = JSON.stringify(await renderSubchart({ global }));
   assert.match(text, /"image":"mirror\.example\/[\w-]+\/etcd-upkeep:/);
   assert.match(text, /"imagePullSecrets":\[\{"name":"mirror"\}\]/);
+});
+
+test("the PVC's sync options for Argo CD are added to those in the values, which win", async () => {
+  for (const [common, own, expected] of [
+    [undefined, 'Prune=false', 'Prune=false,Delete=false'],
+    ['ServerSideApply=true', undefined, 'ServerSideApply=true,Prune=false,Delete=false'],
+    ['Validate=false', 'Delete=confirm', 'Delete=confirm,Prune=false'],
+  ]) {
+    const all = await renderMetadata({
+      commonAnnotations: { [SYNC_OPTIONS]: common },
+      backup: { persistence: { enabled: true, annotations: { [SYNC_OPTIONS]: own } } },
+    });
+    assert.equal(all['PersistentVolumeClaim/etcd-upkeep-backups']?.annotations?.[SYNC_OPTIONS], expected);
+  }
 });
