@@ -12,6 +12,9 @@ global:
 nameOverride: ""
 # -- Base name of all objects
 fullnameOverride: ""
+# -- Confirm an upgrade that drops values. The chart refuses one that drops retention rules, the encryption, a store or `clusterName`,
+# and prints the number to set here. That number is valid for one upgrade, and can stay in your values.
+confirmDroppedValues: ""
 
 image:
   # -- Image without tag or digest

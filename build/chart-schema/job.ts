@@ -256,6 +256,7 @@ export const JOB_VALUES: Properties = {
   ),
   suspend: is.flag,
   runOnInstall: is.flag,
+  confirmDroppedValues: describe('The number that a refused upgrade prints', emptyOr(is.int32)),
   startingDeadlineSeconds: describe('Empty: no limit', emptyOr(is.tenSeconds)),
   activeDeadlineSeconds: describe('Empty: the sum of the timeouts', emptyOr(is.positive)),
   ttlSecondsAfterFinished: describe('Empty: no TTL', emptyOr(is.int32)),

@@ -5,6 +5,7 @@ global:
   imagePullSecrets: []
 nameOverride: ""
 fullnameOverride: ""
+confirmDroppedValues: ""
 image:
   repository: ghcr.io/etcd-upkeep/etcd-upkeep
   tag: ""

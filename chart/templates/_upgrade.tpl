@@ -1,10 +1,57 @@
-{{/* The comparison of an upgrade with the live CronJob, for NOTES.txt. */}}
+{{/* The comparison of an upgrade with the live CronJob. */}}
 
 {{/*
-Warns if the upgrade drops values that protect backups. Helm renders before it applies, so lookup returns the previous CronJob, or
-nothing for helm template and Argo CD. A real upgrade needs no additional permission, because Helm reads every object that it changes.
+Refuses an upgrade that drops values which protect backups, unless confirmDroppedValues has the number of that change.
+A changed image alone is not refused, because an admission webhook can have changed the live one.
 */}}
+{{- define "etcd-upkeep.checkDroppedValues" }}
+{{- $dropped := include "etcd-upkeep.findDroppedValues" . | fromJson }}
+{{- if and $dropped.lines (ne (include "etcd-upkeep.toInteger" .Values.confirmDroppedValues) $dropped.number) }}
+{{- /* The values of a subchart are below its alias. */}}
+{{- $key := append (.Template.BasePath | trimSuffix "/templates" | splitList "/charts/" | rest) "confirmDroppedValues" | join "." }}
+{{- fail (printf "\n\nNothing was changed, because with this upgrade %s\n%s\n%s"
+  (include "etcd-upkeep.describeDroppedValues" (dict "root" . "dropped" $dropped))
+  "To keep the previous values, repeat the upgrade with --reset-then-reuse-values, or put them into your values file."
+  (printf "If you intend this change, add: --set %s=%s" $key $dropped.number)
+) }}
+{{- end }}
+{{- end }}
+
+{{/* For NOTES.txt: what a confirmed upgrade has dropped, or that the image has returned to its default. */}}
 {{- define "etcd-upkeep.droppedValuesWarning" }}
+{{- $dropped := include "etcd-upkeep.findDroppedValues" . | fromJson }}
+{{- if or $dropped.lines $dropped.image }}
+{{- $revision := sub .Release.Revision 1 }}
+
+WARNING: With this upgrade, {{ include "etcd-upkeep.describeDroppedValues" (dict "root" . "dropped" $dropped) }}
+If you intended that, ignore this warning. Otherwise do both steps before that run starts:
+1. Save the previous values. If helm history shows that revision {{ $revision }} failed, use the last one before it that succeeded.
+     helm -n {{ .Release.Namespace }} get values {{ .Release.Name }} --revision {{ $revision }} -o yaml > previous.yaml
+2. Repeat this upgrade, with --values previous.yaml in front of its other values.
+{{- end }}
+{{- end }}
+
+{{/* Arguments: root, dropped. */}}
+{{- define "etcd-upkeep.describeDroppedValues" -}}
+these values return to their defaults. That applies from the next run{{ if not .root.Values.backup.enabled }} (for backup.*, once backups are enabled){{ end }}:
+{{- range append .dropped.lines .dropped.image | compact }}
+- {{ . }}.
+{{- end }}
+{{- end }}
+
+{{/*
+Returns JSON with these keys:
+  lines   one sentence for each dropped value that protects backups
+  image   a sentence, if the image returns to its default
+  number  the confirmation of these lines
+Helm renders before it applies, so lookup returns the previous CronJob, or nothing for helm template and Argo CD. A real upgrade needs
+no additional permission, because Helm reads every object that it changes.
+
+The number does not depend on the revision: Flux adds two for each failed attempt and its rollback, and helm-diff always renders
+revision 1. It depends on the live CronJob's confirmation, so a number that stays in the values does not confirm the same change again.
+*/}}
+{{- define "etcd-upkeep.findDroppedValues" }}
+{{- $dropped := dict }}
 {{- with and .Release.IsUpgrade (lookup "batch/v1" "CronJob" .Release.Namespace (include "etcd-upkeep.fullname" .)) }}
 {{- $old := include "etcd-upkeep.readPod" .spec.jobTemplate.spec.template.spec | fromJson }}
 {{- $new := include "etcd-upkeep.runPod" (dict "root" $ "component" "") | fromYaml | include "etcd-upkeep.readPod" | fromJson }}
@@ -33,21 +80,13 @@ nothing for helm template and Argo CD. A real upgrade needs no additional permis
 {{- $lines = append $lines "clusterName: the run uses a new directory in the store, and does NOT compare its backup with the previous ones" }}
 {{- end }}
 {{- if and (eq $new.repository $.Derived.defaults.image.repository) (ne $old.repository $new.repository) }}
-{{- $lines = printf "image.repository (or global.imageRegistry): the image is %s. If the nodes cannot pull it, NO RUN and no guard can start" (include "etcd-upkeep.image" $) | append $lines }}
+{{- $_ := printf "image.repository (or global.imageRegistry): the image is %s. If the nodes cannot pull it, NO RUN and no guard can start" (include "etcd-upkeep.image" $) | set $dropped "image" }}
 {{- end }}
-{{- with $lines }}
-{{- $revision := sub $.Release.Revision 1 }}
-
-WARNING: With this upgrade, these values return to their defaults. That applies from the next run{{ if not $backup.enabled }} (for backup.*, once backups are enabled){{ end }}:
-{{- range . }}
-- {{ . }}.
+{{- $hash := dig "annotations" "etcd-upkeep/confirmed" "" .metadata | append $lines | toJson | sha256sum | adler32sum }}
+{{- $_ := set $dropped "lines" $lines }}
+{{- $_ := mod $hash 900000 | add 100000 | toString | set $dropped "number" }}
 {{- end }}
-If you intended that, ignore this warning. Otherwise do both steps before that run starts:
-1. Save the previous values. If helm history shows that revision {{ $revision }} failed, use the last one before it that succeeded.
-     helm -n {{ $.Release.Namespace }} get values {{ $.Release.Name }} --revision {{ $revision }} -o yaml > previous.yaml
-2. Repeat this upgrade, with --values previous.yaml in front of its other values.
-{{- end }}
-{{- end }}
+{{- toJson $dropped }}
 {{- end }}
 
 {{/* The retention values of one store that are in the previous variables, and no longer set. Arguments: root, env, key, values. */}}

@@ -95,9 +95,9 @@ async function createShell({ api }: Server, version: HelmVersion): Promise<Shell
   };
 }
 
-/** The code blocks for helm and kubectl, except those for unpublished charts. They do not wait for pods: there is no node. */
+/** The code blocks for helm, kubectl and their files, except those for unpublished charts. They do not wait for pods: there is no node. */
 function extractCommands(text: string): string[] {
   return Array.from(text.matchAll(/^```sh\n(.*?)^```$/gms), ([, block = '']) => block)
-    .filter((block) => /^(helm|kubectl) /m.test(block) && !block.includes('oci://'))
+    .filter((block) => /^(helm|kubectl|cp docs\S+) /m.test(block) && !block.includes('oci://'))
     .map((block) => block.replaceAll(/^(until|kubectl etcd-upkeep|helm test) .*\n/gm, ''));
 }

@@ -3,14 +3,15 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { CHART, getPod, pickHelm, runHelm, SKIP_OPENAPI } from '../support/kubernetes/chart.ts';
-import { findDroppedValues, readAdvisedHelmArgs } from '../support/kubernetes/notes.ts';
+import { findConfirmation, findDroppedValues, readAdvisedHelmArgs } from '../support/kubernetes/notes.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { helm, type HelmVersion } from '../support/tools/tools.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { createNamespaces, startServer } from './server.ts';
+import { createWrapperChart } from './wrapper.ts';
 
-/** The warning about values that an upgrade drops, on a real API server. */
+/** The refusal of an upgrade that drops values, on a real API server. */
 
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
@@ -28,6 +29,12 @@ async function install(values: object, version: HelmVersion = pickHelm(releases)
   };
   assert.deepEqual(findDroppedValues(await apply('install', values)), []);
   return { namespace, upgrade: (given: object, ...flags: string[]) => apply('upgrade', given, ...flags) };
+}
+
+/** Returns the message of an upgrade that must be refused, and the flag that confirms it. */
+async function refuse(upgrade: Promise<string>): Promise<{ message: string; flag: string }> {
+  const message = await upgrade.then(assert.fail, String);
+  return { message, flag: findConfirmation(message) ?? assert.fail(message) };
 }
 
 const KEY = `age1${'q'.repeat(58)}`;
@@ -50,7 +57,7 @@ const mount = (volume: object) => ({
   extraVolumeMounts: [{ name: 'nas', mountPath: '/backups/' }],
 });
 
-/** The installed values, and upgrades with the values that their warning names. The same values never have a warning. */
+/** The installed values, and upgrades with the values that they drop. The same values never drop any. */
 const UPGRADES: [installed: object, ...upgrades: [values: object, ...dropped: string[]][]][] = [
   [{}, [{ backup: { ...BUCKET, keepDaily: 30, ageRecipients: [KEY], copy: COPY } }], [{ backup: KUBESPRAY }]],
   [
@@ -121,22 +128,31 @@ const UPGRADES: [installed: object, ...upgrades: [values: object, ...dropped: st
 ];
 
 for (const [installed, ...upgrades] of UPGRADES)
-  test(`upgrades from ${JSON.stringify(installed)} name what they drop`, async () => {
+  test(`upgrades from ${JSON.stringify(installed)} name what they drop, and are refused unless that is only the image`, async () => {
     const { upgrade } = await install(installed);
     for (const [values, ...dropped] of [[installed] as const, ...upgrades]) {
-      const notes = await upgrade(values, '--dry-run=server');
-      assert.deepEqual(findDroppedValues(notes), dropped, JSON.stringify(values));
+      const preview = upgrade(values, '--dry-run=server');
+      const isRefused = dropped.some((name) => name !== 'image.repository');
+      const text = isRefused ? (await refuse(preview)).message : await preview;
+      assert.deepEqual(findDroppedValues(text), dropped, JSON.stringify(values));
     }
   });
 
-for (const version of ['3.19', '4.3'] as const)
-  test(`with Helm ${version}, the advice restores the values and the PVC, and keeps the upgrade's own change`, async () => {
+for (const version of ['3.19', '4.3'] as const) {
+  test(`with Helm ${version}, a refusal changes nothing, and each piece of advice works`, async () => {
     const backup = { persistence: { enabled: true }, keepDaily: 30, ageRecipients: [KEY], copy: COPY };
     const { namespace, upgrade } = await install({ backup, image: { repository: OWN_IMAGE } }, version);
-    const before = getPod(await server.listObjects(namespace));
+    const installed = await server.listObjects(namespace);
     const change = { clusterName: undefined, suspend: true };
-    const notes = await upgrade(change);
-    assert.deepEqual(findDroppedValues(notes), [
+    const assertOnlySuspended = async (notes: string) => {
+      assert.deepEqual(findDroppedValues(notes), []);
+      const objects = await server.listObjects(namespace);
+      assert.deepEqual(getPod(objects), getPod(installed));
+      assert.partialDeepStrictEqual(objects, [{ kind: 'CronJob', spec: { suspend: true } }]);
+    };
+
+    const { message, flag } = await refuse(upgrade(change));
+    assert.deepEqual(findDroppedValues(message), [
       'backup.keepDaily',
       'backup.ageRecipients',
       'backup.copy.store',
@@ -144,16 +160,58 @@ for (const version of ['3.19', '4.3'] as const)
       'clusterName',
       'image.repository',
     ]);
-    assertMentions(notes, getPod(await server.listObjects(namespace)).containers[0]?.image ?? assert.fail());
-    assert.doesNotMatch(notes, /private-|age1/);
+    assert.doesNotMatch(message, /private-|age1/);
+    assert.deepEqual(await server.listObjects(namespace), installed);
+    await assertOnlySuspended(await upgrade(change, /--reset\S+\w/.exec(message)?.[0] ?? assert.fail()));
 
+    const notes = await upgrade(change, flag);
+    assert.deepEqual(findDroppedValues(notes), findDroppedValues(message));
+    assertMentions(notes, getPod(await server.listObjects(namespace)).containers[0]?.image ?? assert.fail());
     const previous = join(folder, `${namespace}.yaml`);
     await writeFile(previous, await server.helm(version, namespace, ...readAdvisedHelmArgs(notes)));
-    assert.deepEqual(findDroppedValues(await upgrade(change, `--values=${previous}`)), []);
-    const objects = await server.listObjects(namespace);
-    assert.deepEqual(getPod(objects), before);
-    assert.partialDeepStrictEqual(objects, [{ kind: 'CronJob', spec: { suspend: true } }]);
+    await assertOnlySuspended(await upgrade(change, `--values=${previous}`));
   });
+
+  test(`with Helm ${version}, a number confirms one change once, and survives a rollback and a preview`, async () => {
+    const rule = { backup: { keepDaily: 30 } };
+    const { namespace, upgrade } = await install(rule, version);
+    const { flag } = await refuse(upgrade({}));
+    // As a number in a values file.
+    const confirmed = { confirmDroppedValues: Number(flag.split('=').at(-1)) };
+    await refuse(upgrade({ confirmDroppedValues: confirmed.confirmDroppedValues + 1 }));
+    await refuse(upgrade({ ...confirmed, ...UNNAMED }));
+
+    // The command that helm-diff runs.
+    const args = [
+      'template',
+      'etcd-upkeep',
+      CHART,
+      '--is-upgrade',
+      '--dry-run=server',
+      '--set=clusterName=prod',
+    ];
+    assert.equal((await refuse(server.helm(version, namespace, ...args))).flag, flag);
+    await server.helm(version, namespace, ...args, flag);
+
+    // Flux rolls a failed attempt back, and repeats it with the same values.
+    await upgrade(confirmed);
+    await server.helm(version, namespace, 'rollback', 'etcd-upkeep');
+    assert.deepEqual(findDroppedValues(await upgrade(confirmed)), ['backup.keepDaily']);
+
+    await upgrade({ ...confirmed, ...rule });
+    assert.notEqual((await refuse(upgrade(confirmed))).flag, flag);
+  });
+
+  test(`with Helm ${version}, the confirmation for a subchart starts with its alias`, async () => {
+    const namespace = `dropped-${releases++}`;
+    await createNamespaces(server.api, namespace);
+    await using parent = await createWrapperChart({ main: {} });
+    const upgrade = (...flags: string[]) =>
+      server.helm(version, namespace, 'upgrade', '--install', 'all', parent.path, SKIP_OPENAPI, ...flags);
+    await upgrade('--set=main.clusterName=prod');
+    await upgrade((await refuse(upgrade('--reset-values'))).flag);
+  });
+}
 
 test('an upgrade works without the CronJob, and so does helm template', async () => {
   const { namespace, upgrade } = await install({ backup: { keepDaily: 30 } });
@@ -162,12 +220,13 @@ test('an upgrade works without the CronJob, and so does helm template', async ()
   assert.match(await runHelm(['template', CHART, '--is-upgrade']), /kind: CronJob/);
 });
 
-test("an account that can only read and patch the release's own objects gets the warning", async () => {
+test("an account that can only read and patch the release's own objects gets the refusal", async () => {
   const { namespace, upgrade } = await install({ backup: { keepDaily: 30 } });
   const create = (line: string) => server.api.kubectl('-n', namespace, 'create', ...line.split(' '));
   await create('role releases --verb=list,create,update --resource=secrets');
   const names = '--resource-name=etcd-upkeep --resource-name=etcd-upkeep-guard';
   await create(`role objects --verb=get,patch --resource=cronjobs,serviceaccounts ${names}`);
   for (const role of ['releases', 'objects']) await create(`rolebinding ${role} --role=${role} --user=ci`);
-  assert.deepEqual(findDroppedValues(await upgrade({}, '--kube-as-user=ci')), ['backup.keepDaily']);
+  const { flag } = await refuse(upgrade({}, '--kube-as-user=ci'));
+  await upgrade({}, '--kube-as-user=ci', flag);
 });

@@ -12,7 +12,7 @@ import {
   getPod,
   pickHelm,
 } from '../support/kubernetes/chart.ts';
-import { findDroppedValues } from '../support/kubernetes/notes.ts';
+import { findDroppedValues, upgradeConfirmed } from '../support/kubernetes/notes.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
@@ -156,7 +156,9 @@ for (const [index, commit] of RELEASES.entries())
       const release = await newRelease(pickHelm(index), `${name}-${commit}`);
       await release.install(chart, `--set=${values}`);
       const preview = async (...args: string[]) =>
-        findDroppedValues(await release.upgrade('--dry-run=server', ...args));
+        findDroppedValues(
+          await upgradeConfirmed((...flags) => release.upgrade('--dry-run=server', ...args, ...flags)),
+        );
       assert.deepEqual(await preview(`--set=${values}`, ...rules), []);
       if (rules.length === 0) assert.deepEqual(await preview('--set=clusterName=prod'), dropped);
     }

@@ -12,6 +12,7 @@ import {
   render,
   SKIP_OPENAPI,
 } from '../support/kubernetes/chart.ts';
+import { upgradeConfirmed } from '../support/kubernetes/notes.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
@@ -173,7 +174,9 @@ describe('an installed release', () => {
     const folder = await scratchFolder('node');
     await writeFile(join(folder.path, 'values.json'), JSON.stringify(values));
     const flags = [SKIP_OPENAPI, '--reset-values', `--values=${join(folder.path, 'values.json')}`];
-    await server.helm('4.3', 'ops', 'upgrade', '--install', 'etcd-upkeep', CHART, ...flags);
+    await upgradeConfirmed((...more) =>
+      server.helm('4.3', 'ops', 'upgrade', '--install', 'etcd-upkeep', CHART, ...flags, ...more),
+    );
     const path = 'jsonpath={.data.place\\.sh}';
     const script = await server.api.kubectl('-n', 'ops', 'get', 'configmap/etcd-upkeep-guard', '-o', path);
     const manifests = join(folder.path, 'manifests');

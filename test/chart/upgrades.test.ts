@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { CHART, HELM_VERSIONS, getValuesName, render, SKIP_OPENAPI } from '../support/kubernetes/chart.ts';
+import { upgradeConfirmed } from '../support/kubernetes/notes.ts';
 import type { HelmVersion } from '../support/tools/tools.ts';
 import {
   formatKindAndName,
@@ -81,7 +82,18 @@ async function newRelease(version: HelmVersion, name: string) {
     install: (file?: string) => helm('install', RELEASE, CHART, SKIP_OPENAPI, ...getValues(file)),
     // Without --reset-values, an upgrade without values keeps those of the last revision.
     upgrade: (file?: string) =>
-      helm('upgrade', RELEASE, CHART, SKIP_OPENAPI, '--reset-values', '--history-max=0', ...getValues(file)),
+      upgradeConfirmed((...flags) =>
+        helm(
+          'upgrade',
+          RELEASE,
+          CHART,
+          SKIP_OPENAPI,
+          '--reset-values',
+          '--history-max=0',
+          ...getValues(file),
+          ...flags,
+        ),
+      ),
     objects: () => server.listObjects(namespace),
   };
 }
@@ -94,7 +106,11 @@ function getDesiredState(objects: StoredObject[]): Record<string, object> {
   return Object.fromEntries(
     asked.map(({ metadata, ...rest }) => [
       formatKindAndName({ metadata, ...rest }),
-      { ...rest, labels: metadata.labels, annotations: metadata.annotations },
+      {
+        ...rest,
+        labels: metadata.labels,
+        annotations: { ...metadata.annotations, 'etcd-upkeep/confirmed': undefined },
+      },
     ]),
   );
 }

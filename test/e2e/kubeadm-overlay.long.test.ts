@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { read } from '../support/docs/pages.ts';
 import type { Host } from '../support/kubernetes/network.ts';
-import { findDroppedValues, readAdvisedHelmArgs } from '../support/kubernetes/notes.ts';
+import { findDroppedValues } from '../support/kubernetes/notes.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import type { SystemdHost } from '../support/kubernetes/systemd.ts';
 import { listStoreWarnings } from '../support/run/report.ts';
@@ -98,11 +98,10 @@ test("after the manual's steps, nothing warns, and the backups survive a reboot"
   assert.deepEqual(listStoreWarnings(report), []);
 });
 
-test('after an upgrade has dropped the directory, the advice of the notes brings it back', async () => {
-  const notes = await paste(`${UPGRADE} --set suspend=true`);
-  assert.deepEqual(findDroppedValues(notes), ['backup.hostPath', 'clusterName', 'image.repository']);
-  await paste(`helm ${readAdvisedHelmArgs(notes).join(' ')} > previous.yaml`);
-  assert.doesNotMatch(await paste(`${UPGRADE} --values previous.yaml --set suspend=true`), /WARNING/);
+test('an upgrade that would drop the directory is refused, and its advice keeps it', async () => {
+  const refusal = await paste(`${UPGRADE} --set suspend=true`, 1);
+  assert.deepEqual(findDroppedValues(refusal), ['backup.hostPath', 'clusterName', 'image.repository']);
+  assert.doesNotMatch(await paste(`${UPGRADE} --reset-then-reuse-values --set suspend=true`), /WARNING/);
   const { name, warnings } = await runOn(first);
   assert.deepEqual(warnings, []);
   await first.shell(`test -s ${KEPT}/prod/${name}`);

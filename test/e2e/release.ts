@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Report } from '../../src/run/report.ts';
 import { CHART } from '../support/kubernetes/chart.ts';
+import { upgradeConfirmed } from '../support/kubernetes/notes.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { helm, type HelmVersion } from '../support/tools/tools.ts';
 import { type ClusterAccess, getObject, getText, poll, TIMEOUT_MS } from './api.ts';
@@ -30,8 +31,11 @@ export interface ReleaseOptions {
 export const install = (node: ClusterAccess, options: ReleaseOptions = {}) =>
   applyChart('install', node, options);
 
+/** Replaces all values, and confirms that if the chart asks for it. */
 export const upgrade = (node: ClusterAccess, options: ReleaseOptions = {}) =>
-  applyChart('upgrade', node, options);
+  upgradeConfirmed((...flags) =>
+    applyChart('upgrade', node, { ...options, args: [...(options.args ?? []), ...flags] }),
+  );
 
 async function applyChart(command: string, node: ClusterAccess, options: ReleaseOptions): Promise<string> {
   const { namespace = NAMESPACE, values = {}, file, helm: version, args: more = [] } = options;
