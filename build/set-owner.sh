@@ -1,7 +1,8 @@
 #!/bin/sh
 # Usage: build/set-owner.sh REGISTRY REPOSITORY
-# Makes the checkout refer to where it is published, such as ghcr.io/acme and acme/etcd-upkeep. The records of earlier
-# releases stay as they are. `npm run set-owner` also formats the changed files.
+# Makes the checkout refer to where it is published, such as ghcr.io/acme and acme/etcd-upkeep. Before that, its registry
+# is localhost, because anyone could register another name. The records of earlier releases stay as they are.
+# `npm run set-owner` also formats the changed files.
 set -eu
 usage='usage: build/set-owner.sh REGISTRY REPOSITORY'
 registry=${1:?$usage}

@@ -33,7 +33,7 @@ annotations:
       description: The manual's steps for a nearly full etcd advised a deletion too early, and promised too much of the guard and of a defragmentation.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: ghcr.io/etcd-upkeep/etcd-upkeep:0.5.16
+      image: localhost/etcd-upkeep/etcd-upkeep:0.5.16
       platforms:
         - linux/amd64
         - linux/arm64

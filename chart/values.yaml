@@ -17,8 +17,8 @@ fullnameOverride: ""
 confirmDroppedValues: ""
 
 image:
-  # -- Image without tag or digest
-  repository: ghcr.io/etcd-upkeep/etcd-upkeep
+  # -- Image without tag or digest. It runs as root with etcd's certificates, so use only a registry that you trust.
+  repository: localhost/etcd-upkeep/etcd-upkeep
   # -- Image tag, or `TAG@sha256:...`. Defaults to the chart's `appVersion`.
   tag: ""
   # -- Overrides the tag. Format: `sha256:...`.

@@ -7,7 +7,7 @@ nameOverride: ""
 fullnameOverride: ""
 confirmDroppedValues: ""
 image:
-  repository: ghcr.io/etcd-upkeep/etcd-upkeep
+  repository: localhost/etcd-upkeep/etcd-upkeep
   tag: ""
   digest: ""
   pullPolicy: IfNotPresent

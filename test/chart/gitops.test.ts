@@ -29,7 +29,7 @@ interface Dependency {
   repository: string;
 }
 
-const CHART_URL = 'oci://ghcr.io/etcd-upkeep/charts/etcd-upkeep';
+const CHART_URL = 'oci://localhost/etcd-upkeep/charts/etcd-upkeep';
 
 const readExample = (name: string): string => read(`docs/examples/gitops/${name}`);
 

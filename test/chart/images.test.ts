@@ -4,7 +4,7 @@ import packageJson from '../../package.json' with { type: 'json' };
 import { listContainers, type PodSpec, type RenderOptions, renderPods } from '../support/kubernetes/chart.ts';
 
 const DIGEST = `sha256:${'a'.repeat(64)}`;
-const IMAGE = `ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`;
+const IMAGE = `localhost/etcd-upkeep/etcd-upkeep:${packageJson.version}`;
 const MIRROR = 'mirror.example:5000';
 
 /** The pods of a run and of a drill. */
@@ -41,7 +41,7 @@ test('without global.imageRegistry, images keep their registries', async () => {
 test('global.imageRegistry replaces the registry of each image', async () => {
   for (const [image, mirrored] of Object.entries(MIRRORED)) {
     const values = { global: { imageRegistry: MIRROR }, drill: { enabled: true, image } };
-    assert.deepEqual(await renderImages({ values }), [IMAGE.replace('ghcr.io', MIRROR), mirrored]);
+    assert.deepEqual(await renderImages({ values }), [IMAGE.replace(/^[^/]+/, MIRROR), mirrored]);
   }
 });
 

@@ -64,7 +64,7 @@ test('chart, image and package have the same version', async () => {
   const { version } = JSON.parse(await readFile(join(REPOSITORY, 'package.json'), 'utf8'));
   assert.deepEqual([chart.version, chart.appVersion], [version, version]);
   const [{ image }] = (await renderPod()).containers;
-  assert.equal(image, `ghcr.io/etcd-upkeep/etcd-upkeep:${version}`);
+  assert.equal(image, `localhost/etcd-upkeep/etcd-upkeep:${version}`);
   const images = chart.annotations['artifacthub.io/images'];
   assert.match(images, new RegExp(`image: ${image}\\n`));
   const { drill } = parse(await readFile(join(CHART, 'values.yaml'), 'utf8'));

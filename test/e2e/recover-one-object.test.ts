@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { readFile, symlink, writeFile } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { copyFile, symlink } from 'node:fs/promises';
+import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { apply } from '../support/kubernetes/pods.ts';
@@ -217,13 +217,8 @@ const followAs = (user: Runbook, heading: string, object = EXAMPLE) =>
 
 const follow = (heading: string, object?: string) => followAs(runbook, heading, object);
 
-/** Saves the script that the page downloads. */
-async function saveScript(directory: string): Promise<void> {
-  const page = await readFile(join(REPOSITORY, 'docs/recover-one-object.md'), 'utf8');
-  const [, path = ''] = /^curl \S+ https:\S+\/v\d[^/]*\/(\S+)$/m.exec(page) ?? [];
-  const script = await readFile(join(REPOSITORY, path), 'utf8');
-  await writeFile(join(directory, basename(path)), script);
-}
+const saveScript = (directory: string): Promise<void> =>
+  copyFile(join(REPOSITORY, 'docs/browse/recover.sh'), join(directory, 'recover.sh'));
 
 /** The names of the Jobs that serve a backup. */
 async function listBrowseJobs(): Promise<string[]> {

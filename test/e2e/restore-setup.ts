@@ -20,7 +20,7 @@ import { readRunbook } from './runbook.ts';
 
 /** The name that kubeadm gives etcd's image. */
 const KUBEADM_ETCD = ETCD.replace(/^.*:v(.*)$/, 'registry.k8s.io/etcd:$1-0');
-export const RELEASED_IMAGE = `ghcr.io/etcd-upkeep/etcd-upkeep:${packageJson.version}`;
+export const RELEASED_IMAGE = `localhost/etcd-upkeep/etcd-upkeep:${packageJson.version}`;
 /** The images of a control plane, with the names in the runbook. There is no registry: they are on the nodes already. */
 export const IMAGES = {
   image: KUBEADM_ETCD,

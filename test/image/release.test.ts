@@ -48,7 +48,7 @@ const COPIED = [
 
 /** The forms in which pages and examples specify the version. */
 const MENTIONS = [
-  'image: ghcr.io/etcd-upkeep/etcd-upkeep:VERSION',
+  'image: localhost/etcd-upkeep/etcd-upkeep:VERSION',
   'helm install --version VERSION',
   'helm install --set image.tag=VERSION',
   'npm install ./etcd-upkeep-VERSION.tgz',

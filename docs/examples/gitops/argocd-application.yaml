@@ -7,7 +7,7 @@ metadata:
 spec:
   project: default
   source:
-    repoURL: oci://ghcr.io/etcd-upkeep/charts/etcd-upkeep
+    repoURL: oci://localhost/etcd-upkeep/charts/etcd-upkeep
     path: "."
     targetRevision: 0.5.16
     helm:

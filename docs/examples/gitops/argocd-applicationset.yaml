@@ -15,7 +15,7 @@ spec:
     spec:
       project: default
       sources:
-        - repoURL: oci://ghcr.io/etcd-upkeep/charts/etcd-upkeep
+        - repoURL: oci://localhost/etcd-upkeep/charts/etcd-upkeep
           path: "."
           targetRevision: 0.5.16
           helm:

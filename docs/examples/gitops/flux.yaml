@@ -6,7 +6,7 @@ metadata:
   namespace: etcd-upkeep
 spec:
   interval: 1h
-  url: oci://ghcr.io/etcd-upkeep/charts/etcd-upkeep
+  url: oci://localhost/etcd-upkeep/charts/etcd-upkeep
   layerSelector:
     mediaType: application/vnd.cncf.helm.chart.content.v1.tar+gzip
     operation: copy

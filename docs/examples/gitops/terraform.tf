@@ -2,7 +2,7 @@
 resource "helm_release" "etcd_upkeep" {
   name       = "etcd-upkeep"
   namespace  = "kube-system"
-  repository = "oci://ghcr.io/etcd-upkeep/charts"
+  repository = "oci://localhost/etcd-upkeep/charts"
   chart      = "etcd-upkeep"
   version    = "0.5.16"
 

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join, dirname, normalize } from 'node:path';
 import { test } from 'node:test';
-import { explainLoss } from '../../../src/backup/loss/advice.ts';
 import { CODES, explainCode } from '../../../src/codes.ts';
 import { COMMANDS } from '../../../src/cli.ts';
 import { loadConfig } from '../../../src/config/config.ts';
@@ -117,14 +116,20 @@ test('every image of ours that a page or example names has the version of this s
   );
 });
 
-test('every script of ours is downloaded from the tag of this version', () => {
-  const files = [...PAGES, ...REFERRING_FILES, 'bin/kubectl-etcd_upkeep', 'chart/files/node-script.sh'];
-  const alarm = explainLoss({ backup: 'NAME' }, { isInKubernetes: true });
-  const refs = [alarm, ...files.filter((file) => file !== 'src/backup/loss/advice.ts').map(read)].flatMap(
-    (text) => text.match(/(?<=githubusercontent\.com\/[^/]+\/[^/]+\/)[^/]+(?=\/\S+\.sh\b)/g) ?? [],
+test('no command in a page, example or script downloads code from the repository, whose name can be unowned', () => {
+  const files = [
+    ...PAGES,
+    ...EXAMPLES,
+    ...REFERRING_FILES,
+    'bin/kubectl-etcd_upkeep',
+    'chart/files/node-script.sh',
+  ];
+  const download = /\b(curl|wget|git clone|npx|npm install|krew install)\b.*github(usercontent)?\.com\/.*/g;
+  assert.deepEqual(
+    files.flatMap((file) => read(file).match(download) ?? []),
+    [],
   );
-  assert.deepEqual(sortUnique(refs), [`v${packageJson.version}`]);
-  assertMentions(read('docs/install.md'), `git clone --branch v${packageJson.version} `);
+  assertMentions(read('docs/install.md'), `git checkout v${packageJson.version}`);
 });
 
 test('the changelog has a section for only one version', () => {

@@ -6,8 +6,8 @@ dependencies:
   - name: etcd-upkeep
     alias: etcd-main
     version: 0.5.16
-    repository: oci://ghcr.io/etcd-upkeep/charts
+    repository: oci://localhost/etcd-upkeep/charts
   - name: etcd-upkeep
     alias: etcd-events
     version: 0.5.16
-    repository: oci://ghcr.io/etcd-upkeep/charts
+    repository: oci://localhost/etcd-upkeep/charts
