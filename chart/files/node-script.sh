@@ -162,17 +162,15 @@ start_container() {
   idle="while [ -d /proc/$$ ]; do sleep 5; done; sleep $GRACE_SECONDS"
   if [ "$runtime" = podman ]; then
     podman run --detach --rm --pull never --network host --pid host --uts host --name $PREFIX$$ --entrypoint sh "$@" "$image" -c "$idle" &&
-      podman exec $PREFIX$$ sh -c "$SUPPORTED"
+      podman exec $PREFIX$$ cat /app/package.json
   else
     $runtime run --detach --null-io --net-host --with-ns pid:/proc/1/ns/pid "$@" "$image" $PREFIX$$ sh -c "$idle" &&
-      $runtime tasks exec --exec-id check $PREFIX$$ sh -c "$SUPPORTED"
+      $runtime tasks exec --exec-id check $PREFIX$$ cat /app/package.json
   fi </dev/null >"$state/package.json" 2>"$state/error" && return
   echo "  $image: $(tail -n 1 "$state/error")" >>"$state/errors"
   remove_container $$
   return 1
 }
-SUPPORTED='[ -e /app/chart/files/node-script.sh ] || { echo "this version is older than the node script" >&2; exit 1; }
-cat /app/package.json'
 
 start_first_image() {
   for candidate; do start_container "$candidate" && return; done

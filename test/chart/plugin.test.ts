@@ -88,14 +88,13 @@ test('kubectl etcd-upkeep help explains every code without a cluster (npm run do
     assert.equal(callPlugin('/nowhere', args).stdout, callPlugin('/nowhere', ['--help']).stdout);
 });
 
-/** Prints what the plugin's templates produce for one release with three runs. */
+/** Prints what the plugin's templates produce for one release with two runs. */
 const FAKE_KUBECTL = `#!/bin/sh
 case "$*" in
   *'get cronjobs'*) echo 'ops etcd-upkeep etcd-upkeep' ;;
   *'get jobs,pods'*)
     echo 'T1 good cp-1 0 {"summary":"first","outcome":"ok"}'
-    echo 'T2 bad cp-1 4 {"summary":"second","outcome":"failed","errorCode":"store-full"}'
-    echo 'T3 old cp-1 4 {"outcome":"failed","error":"third"}' ;;
+    echo 'T2 bad cp-1 4 {"summary":"second","outcome":"failed","errorCode":"store-full"}' ;;
 esac
 `;
 
@@ -108,29 +107,7 @@ test('kubectl etcd-upkeep runs appends the error code to the summary, if the rep
     .trim()
     .split('\n')
     .map((line) => line.split(/ {2,}/).at(-1));
-  assert.deepEqual(summaries, ['SUMMARY', 'first', 'second [store-full]', 'failed: third']);
-});
-
-/** Reports a release with the version in $CHART_VERSION, and fails with the arguments of the patch for the Job. */
-const PATCHING_KUBECTL = `#!/bin/sh
-case "$*" in
-  *'get cronjobs'*) echo 'ops etcd-upkeep etcd-upkeep' ;;
-  *'get cronjob '*) echo "etcd-upkeep|etcd-upkeep|$CHART_VERSION|3,3" ;;
-  *' patch '*) echo "$*" >&2 && exit 1 ;;
-esac
-`;
-
-test('the kubectl plugin sets MARK_STDERR, and NODE_OPTIONS only for a release before 0.4', async () => {
-  await using bin = await scratchFolder('bin');
-  await writeFile(join(bin.path, 'kubectl'), PATCHING_KUBECTL, { mode: 0o755 });
-  const listVariables = (CHART_VERSION: string): string[] => {
-    const env = { PATH: `${bin.path}:${process.env.PATH}`, CHART_VERSION };
-    const { stderr } = spawnSync(PLUGIN, ['list', '-n', 'ops'], { env, encoding: 'utf8' });
-    return stderr.match(/MARK_STDERR|NODE_OPTIONS/g) ?? [];
-  };
-  assert.deepEqual(listVariables('0.3.0'), ['MARK_STDERR', 'NODE_OPTIONS']);
-  for (const version of ['0.4.0', '0.10.0', '1.0.0'])
-    assert.deepEqual(listVariables(version), ['MARK_STDERR']);
+  assert.deepEqual(summaries, ['SUMMARY', 'first', 'second [store-full]']);
 });
 
 /** Refuses to create the Job, as the API server does at NOSPACE. */
@@ -149,22 +126,18 @@ test('if the kubectl plugin cannot create the Job, it points to the repair of a 
   assertMentions(stderr, 'operations.md#a-full-database');
 });
 
-/** What the plugin of 0.3.0 sets for every image. */
-const NODE_OPTIONS = String.raw`--import=data:text/javascript,process.stderr.write=(text,...rest)=>process.stdout.write(String(text).replace(/[^\n]*\n|[^\n]+/g,line=>String.fromCharCode(30)+line),...rest)`;
-
 function callProgram(env: Record<string, string>, ...args: string[]) {
   const options = { env: plainEnv({ ...COMPILE_CACHE, ...env }), cwd: REPOSITORY, encoding: 'utf8' } as const;
   const { status, stdout, stderr } = spawnSync(process.execPath, [getJobScript(), ...args], options);
   return { status, stdout, stderr };
 }
 
-test('MARK_STDERR, the NODE_OPTIONS of the released plugin, or both mark each line of standard error once', () => {
+test('MARK_STDERR marks each line of standard error', () => {
   const lines = callProgram({}, 'list', '--unknown').stderr.split(/(?<=\n)/);
   assert.ok(lines.length > 1);
   const expected = { status: 2, stdout: lines.map((line) => `\u001E${line}`).join(''), stderr: '' };
   const MARK_STDERR = 'true';
-  for (const env of [{ MARK_STDERR }, { NODE_OPTIONS }, { MARK_STDERR, NODE_OPTIONS }])
-    assert.deepEqual(callProgram(env, 'list', '--unknown'), expected);
+  assert.deepEqual(callProgram({ MARK_STDERR }, 'list', '--unknown'), expected);
   assert.equal(callProgram({ MARK_STDERR }, 'version').stdout, `${packageJson.version}\n`);
 });
 

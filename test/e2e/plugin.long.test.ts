@@ -9,9 +9,7 @@ import { createAgeKey } from '../support/backups/age.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { openTerminal } from '../support/process/terminal.ts';
-import { helm } from '../support/tools/tools.ts';
 import { assertMentions } from '../support/util/mentions.ts';
-import { REPOSITORY } from '../support/util/repository.ts';
 import { poll } from './api.ts';
 import { installPlugin, type Plugin, type PluginResult, readHistory } from './plugin.ts';
 import {
@@ -337,14 +335,11 @@ test('the documented permissions are enough, and missing ones are named before a
   assertExit(await plugin.call('runs', '--as=operator'), 0);
 });
 
-test('with several releases it lists them, and finds one of the first chart', async () => {
-  await node.kubectl('create', 'namespace', 'old');
-  const chart = join(REPOSITORY, 'test/chart/earlier/released');
-  await runProgram(await helm(), ['install', 'etcd-upkeep', chart, '--namespace=old'], { env: node.env });
-  await node.kubectl('-n', 'old', 'patch', 'cronjob/etcd-upkeep', '--patch={"spec":{"suspend":true}}');
-  const choices = '-n kube-system --release etcd-upkeep\n  -n old --release etcd-upkeep\n';
+test('with several releases it lists them, and finds the chosen one', async () => {
+  await node.kubectl('create', 'namespace', 'second');
+  await install(node, { namespace: 'second', values: { suspend: true } });
+  const choices = '-n kube-system --release etcd-upkeep\n  -n second --release etcd-upkeep\n';
   assertExit(await plugin.call('runs'), 2, choices);
-  assertExit(await plugin.call('runs', '-n', 'old', '--release', 'etcd-upkeep'), 0, 'old/');
+  assertExit(await plugin.call('runs', '-n=second', '--release', 'etcd-upkeep'), 0, 'second/');
   assertExit(await plugin.call('runs', '--release', 'other'), 2, 'other', '--release');
-  assertExit(await plugin.call('run', '-n=old', '--hold', 'upgrade'), 2, '--hold', '0.1.');
 });
