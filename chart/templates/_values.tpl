@@ -9,21 +9,10 @@ first template does the work, because Helm gives all of them the same context.
 {{- if not (hasKey . "Derived") }}
 {{- $defaults := include "etcd-upkeep.defaults" . | fromYaml }}
 {{- $_ := set . "Derived" (dict "defaults" (deepCopy $defaults)) }}
-{{- include "etcd-upkeep.dropEarlierDefaults" .Values }}
 {{- include "etcd-upkeep.applyDefaults" (dict "values" .Values "defaults" $defaults) }}
 {{- include "etcd-upkeep.normalizeSpellings" .Values }}
 {{- include "etcd-upkeep.derive" . }}
 {{- end }}
-{{- end }}
-
-{{/*
-helm upgrade --reuse-values passes the defaults of the earlier chart as if the user had set them. Such values can be recognized
-because newer keys are missing. defrag.moveLeader was true by default, and would replace `auto`.
-*/}}
-{{- define "etcd-upkeep.dropEarlierDefaults" }}
-{{- $defrag := .defrag | default dict }}
-{{- $hasNewerKeys := or (hasKey (.guard | default dict) "ttlSecondsAfterFinished") (hasKey (.prometheusRule | default dict) "guard") }}
-{{- if and (not $hasNewerKeys) (eq (toJson $defrag.moveLeader) "true") }}{{ $_ := unset $defrag "moveLeader" }}{{ end }}
 {{- end }}
 
 {{/* Arguments: values, defaults. */}}

@@ -2,8 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parse } from 'yaml';
 import { loadConfig } from '../../src/config/config.ts';
-import { copyChartWithDefaults } from '../support/contract/chart.ts';
-import { RELEASES, readContract } from '../support/contract/contract.ts';
 import {
   type Component,
   getCronJob,
@@ -112,15 +110,6 @@ test('rules in extraEnv count as set, and one from a Secret may keep every backu
     ['7 last, 24 hourly, 30 daily', 'every backup', '7 last, 7 daily, 4 weekly'],
   );
 });
-
-for (const commit of RELEASES) {
-  test(`backup.schedule only adds hourly backups to the defaults of ${commit}, as with --reuse-values`, async () => {
-    await using reused = await copyChartWithDefaults(readContract(commit).values);
-    const renderRetention = async (backup: object) =>
-      loadConfig(getEnv(await render({ chart: reused.path, values: { ...NO_TLS, backup } }))).backup.keep;
-    assert.deepEqual(await renderRetention(HOURLY), { ...(await renderRetention({})), hourly: 24 });
-  });
-}
 
 /** The minutes of a schedule in one of the forms that the chart chooses. */
 function listMinutes(schedule: string): number[] {

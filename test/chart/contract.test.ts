@@ -1,13 +1,12 @@
-import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CHART, getEnv, render } from '../support/kubernetes/chart.ts';
-import { copyChartWithDefaults, observeChart } from '../support/contract/chart.ts';
+import { CHART } from '../support/kubernetes/chart.ts';
+import { observeChart } from '../support/contract/chart.ts';
 import { assertStillOffered, RELEASES, readContract } from '../support/contract/contract.ts';
 import { observeKubernetes } from '../support/contract/kubernetes.ts';
 import { getJobScript } from '../support/process/run-job.ts';
 
 for (const commit of RELEASES) {
-  const { chart: released, values, valuesFiles } = readContract(commit);
+  const { chart: released, valuesFiles } = readContract(commit);
   // The default is auto, because a transfer makes writes fail. The upgrade notes of 0.4.0 say so.
   const chart = released.filter((fact) => fact !== 'DEFRAG_MOVE_LEADER=true');
 
@@ -15,15 +14,6 @@ for (const commit of RELEASES) {
     // The default retention changed, as the upgrade notes of 0.2.0 say.
     const unchanged = chart.filter((fact) => !fact.startsWith('BACKUP_KEEP_'));
     assertStillOffered(unchanged, await observeChart(CHART, valuesFiles));
-  });
-
-  test(`the values files give the same results over the defaults of ${commit}, as with --reuse-values`, async () => {
-    await using reused = await copyChartWithDefaults(values);
-    assertStillOffered(chart, await observeChart(reused.path, valuesFiles));
-    const readMoveLeader = async (...set: string[]): Promise<string | undefined> =>
-      getEnv(await render({ chart: reused.path, set }), 'guard')['DEFRAG_MOVE_LEADER'];
-    assert.equal(await readMoveLeader(), undefined);
-    assert.equal(await readMoveLeader('defrag.moveLeader=false'), 'false');
   });
 }
 

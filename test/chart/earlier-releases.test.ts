@@ -1,24 +1,21 @@
 import assert from 'node:assert/strict';
-import { readFile } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { RELEASES } from '../support/contract/contract.ts';
 import {
   CHART,
-  getCronJob,
   getEnv,
   parseManifests,
   SKIP_OPENAPI,
   getPod,
   pickHelm,
 } from '../support/kubernetes/chart.ts';
-import { findDroppedValues, upgradeConfirmed } from '../support/kubernetes/notes.ts';
+import { findDroppedValues } from '../support/kubernetes/notes.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import type { HelmVersion } from '../support/tools/tools.ts';
-import { listRules } from './rules.ts';
 import {
   formatKindAndName,
   createNamespaces,
@@ -30,8 +27,7 @@ import {
 /** Upgrades from earlier charts, on a real API server. */
 
 const EARLIER = join(REPOSITORY, 'test/chart/earlier');
-const RELEASED = join(EARLIER, 'released');
-const GIVEN = join(RELEASED, 'given-values.yaml');
+const LAST_RELEASE = '8238ff69';
 /** A release of 45 characters. */
 const NAME = 'etcd-backup-of-the-third-cluster-in-frankfurt';
 const PERSISTENCE = '--set=backup.persistence.enabled=true';
@@ -65,45 +61,6 @@ function findClaims(objects: StoredObject[]): { claims: string[]; used: string }
   const [used = ''] = /(?<="claimName":")[^"]+/.exec(JSON.stringify(volumes)) ?? [];
   return { claims, used };
 }
-
-/** The first release's defaults. The job has the same defaults if another rule is set. */
-const LEFT_TO_THE_JOB = { BACKUP_KEEP_DAILY: '0', BACKUP_KEEP_MONTHLY: '0' };
-
-for (const [version, how, args, leftOut] of [
-  ['4.3', 'with the values of the release', ['--reuse-values'], {}],
-  ['3.19', 'with the values of the release', ['--reuse-values'], {}],
-  ['3.19', 'with its values over the new defaults', ['--reset-then-reuse-values'], LEFT_TO_THE_JOB],
-  ['4.3', 'with the same file', ['--reset-values', `--values=${GIVEN}`], LEFT_TO_THE_JOB],
-] as const) {
-  test(`helm ${version}: an upgrade from the first release, ${how}, keeps objects, PVC, schedule and variables`, async () => {
-    const release = await newRelease(version, `first${args.length}${args[0].length}`);
-    await release.install(RELEASED, `--values=${GIVEN}`);
-    const earlier = await release.objects();
-    await release.upgrade(...args);
-    const now = await release.objects();
-    const { 'CronJob/etcd-upkeep-guard': guard, ...others } = getUids(now);
-    assert.ok(guard, 'the upgrade turns it on');
-    assert.deepEqual(others, getUids(earlier));
-    assert.deepEqual(findClaims(now), findClaims(earlier));
-    const [was, is] = [getCronJob(earlier).spec, getCronJob(now).spec];
-    assert.deepEqual({ ...is, jobTemplate: undefined }, { ...was, jobTemplate: undefined });
-    const { DEFRAG_MOVE_LEADER: _, ...variables } = getEnv(earlier);
-    assert.equal(getEnv(now)['DEFRAG_MOVE_LEADER'], 'auto', 'the earlier default is not a choice');
-    assert.deepEqual({ ...getEnv(now), ...variables }, { ...getEnv(now), ...leftOut });
-  });
-}
-
-test('the alerts follow the schedule although --reuse-values passes the earlier default thresholds', async () => {
-  const release = await newRelease('4.3', 'alerts');
-  await release.install(RELEASED, '--set=schedule=@weekly,prometheusRule.enabled=true');
-  await release.upgrade('--reuse-values');
-  const found = (await release.objects()).find(({ kind }) => kind === 'PrometheusRule');
-  const waits = listRules(Object(found?.spec)).filter((rule) => rule.for === '170h');
-  assert.deepEqual(
-    waits.map(({ alert }) => alert),
-    ['EtcdUpkeepNotSeen', 'EtcdNotCompacted'],
-  );
-});
 
 test('a PVC whose name was truncated without a hash stays in use', async () => {
   const claim = `${NAME}-etcd-u-backups`;
@@ -141,25 +98,21 @@ test('a PVC with the current name wins over one with the truncated name', async 
   assert.equal(findClaims(await release.objects()).used, used);
 });
 
-for (const [index, commit] of RELEASES.entries())
-  test(`an upgrade from ${commit} warns only of the values that it drops`, async () => {
-    await using folder = await scratchFolder('chart');
-    const chart = join(folder.path, 'chart.tgz');
-    await runProgram('git', ['archive', `--output=${chart}`, commit, 'chart'], { cwd: REPOSITORY });
-    // The first release sets its default rules itself.
-    const rules = commit === '0d8bcce' ? ['--reuse-values'] : [];
-    for (const [name, values, dropped] of [
-      ['default', 'clusterName=prod', []],
-      ['bucket', 'clusterName=prod,backup.store=s3://etcd', ['backup.store']],
-      ['rule', 'clusterName=prod,backup.keepDaily=30', ['backup.keepDaily']],
-    ] as const) {
-      const release = await newRelease(pickHelm(index), `${name}-${commit}`);
-      await release.install(chart, `--set=${values}`);
-      const preview = async (...args: string[]) =>
-        findDroppedValues(
-          await upgradeConfirmed((...flags) => release.upgrade('--dry-run=server', ...args, ...flags)),
-        );
-      assert.deepEqual(await preview(`--set=${values}`, ...rules), []);
-      if (rules.length === 0) assert.deepEqual(await preview('--set=clusterName=prod'), dropped);
-    }
-  });
+test('an upgrade from the last release keeps the objects and variables of the defaults and of each preset', async () => {
+  await using folder = await scratchFolder('chart');
+  const archive = join(folder.path, 'chart.tar');
+  await runProgram('git', ['archive', `--output=${archive}`, LAST_RELEASE, 'chart'], { cwd: REPOSITORY });
+  await runProgram('tar', ['-xf', archive, '-C', folder.path]);
+  const chart = join(folder.path, 'chart');
+  const presets = (await readdir(join(chart, 'presets'))).map((name) => `--values=${chart}/presets/${name}`);
+  for (const [index, values] of ['--set=clusterName=prod', ...presets].entries()) {
+    const release = await newRelease(pickHelm(index), `last-${index}`);
+    await release.install(chart, values, '--set=image.repository=registry.example.com/etcd-upkeep');
+    const earlier = await release.objects();
+    assert.deepEqual(findDroppedValues(await release.upgrade('--reset-then-reuse-values')), [], values);
+    const now = await release.objects();
+    assert.deepEqual(getUids(now), getUids(earlier), values);
+    assert.partialDeepStrictEqual(getEnv(now), getEnv(earlier), values);
+    assert.deepEqual(getPod(now)['securityContext'], getPod(earlier)['securityContext'], values);
+  }
+});

@@ -267,7 +267,6 @@ describe('the environment', () => {
     const release = { last: 7, hourly: 0, daily: 0, weekly: 0, monthly: 0 };
     assert.deepEqual(await renderRetention({}), { ...release, daily: 7, weekly: 4 });
     assert.deepEqual(await renderRetention({ keepLast: '' }), { ...release, daily: 7, weekly: 4 });
-    // The defaults of the first release.
     assert.deepEqual(await renderRetention({ keepLast: 14 }), { ...release, last: 14 });
     assert.deepEqual(await renderRetention({ keepLast: '014', keepDaily: '' }), { ...release, last: 14 });
     assert.deepEqual(await renderRetention({ keepWeekly: 8 }), { ...release, weekly: 8 });

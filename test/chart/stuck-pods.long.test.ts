@@ -329,17 +329,17 @@ test('after an outage, the last missed run, backup or drill starts once, unless 
   const { api } = cluster;
   const kubectl = (...args: string[]) => api.kubectl(`--namespace=${namespace}`, ...args);
   const due = new Date(Date.now() - DAY_MS / 6);
-  const schedule = `${due.getUTCMinutes()} ${due.getUTCHours()} * * *`;
+  const daily = `${due.getUTCMinutes()} ${due.getUTCHours()} * * *`;
   const earlier = new Date(due.getTime() - 2 * DAY_MS);
   const weekly = `${due.getUTCMinutes()} ${due.getUTCHours()} * * ${earlier.getUTCDay()}`;
   // Kubernetes treats more than 100 missed times differently.
   const cases: [name: string, values: object, daysOff: number, component?: Component][] = [
-    ['limited', { schedule, startingDeadlineSeconds: 7200 }, 1],
-    ['night', { schedule }, 1],
-    ['months', { schedule }, 200],
+    ['limited', { schedule: daily, startingDeadlineSeconds: 7200 }, 1],
+    ['night', { schedule: daily }, 1],
+    ['months', { schedule: daily }, 200],
     ['weekly', { schedule: weekly }, 9],
-    ['backup', { backup: { schedule } }, 1, 'backup'],
-    ['drill', { drill: { enabled: true, schedule } }, 1, 'drill'],
+    ['backup', { backup: { schedule: daily } }, 1, 'backup'],
+    ['drill', { drill: { enabled: true, schedule: daily } }, 1, 'drill'],
   ];
   for (const [name, values, daysOff, component] of cases) {
     await apply(api, { ...getCronJob(await render({ values }), component), metadata: { name, namespace } });

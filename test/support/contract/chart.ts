@@ -1,7 +1,4 @@
-import { cp, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { CHART, getEnv, render } from '../kubernetes/chart.ts';
-import { type Scratch, scratchFolder } from '../util/scratch-folder.ts';
+import { getEnv, render } from '../kubernetes/chart.ts';
 import type { Contract } from './contract.ts';
 
 const EVERY_ALERT = { dryRun: true, drill: { enabled: true }, prometheusRule: { enabled: true } };
@@ -22,12 +19,4 @@ export async function observeChart(chart: string, files: Contract['valuesFiles']
   for (const [name, values] of Object.entries({ ...files, 'every alert': EVERY_ALERT }))
     for (const fact of await listFacts(values)) if (!defaults.includes(fact)) facts.add(`${name}: ${fact}`);
   return [...facts].toSorted();
-}
-
-/** The current chart with the defaults of an earlier one, which is what `helm upgrade --reuse-values` renders. */
-export async function copyChartWithDefaults(values: object): Promise<Scratch> {
-  const copy = await scratchFolder('chart');
-  await cp(CHART, copy.path, { recursive: true });
-  await writeFile(join(copy.path, 'values.yaml'), JSON.stringify(values));
-  return copy;
 }
