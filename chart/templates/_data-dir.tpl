@@ -4,26 +4,33 @@
 {{- $path := $etcd.dataDir }}
 {{- /* A pod with the node's certificates has a hostPath anyway, so the default changes neither its user nor its Pod Security level. */}}
 {{- if and (not $path) .Derived.hasNodeCertificates (not (include "etcd-upkeep.hasOwnDataMount" .)) }}
-{{- $path = $etcd.tls.hostPath.cert | default $etcd.tls.hostPath.cacert | clean | include "etcd-upkeep.findDefaultDataDir" }}
+{{- $path = include "etcd-upkeep.findDefaultDataDir" . }}
 {{- end }}
 {{- $_ := set .Derived "dataDir" (ternary $path "" $etcd.mountDataDir) }}
 {{- end }}
 
 {{/*
-The data directory of the distribution that has a certificate at this path. The path also identifies it in an edited copy of a preset.
-Empty for other distributions, where a missing directory could be on a read-only file system and keep the pod from starting.
+The data directory of the distribution that the path of the certificate belongs to. That path is also in an edited copy of a preset.
+Empty for other distributions and for an external etcd, because a pod cannot start if a missing directory cannot be created.
 kOps has none, because its path contains the ID of a volume.
 */}}
 {{- define "etcd-upkeep.findDefaultDataDir" -}}
-{{- range list
-  (dict "of" "kubeadm" "certificate" "^/etc/kubernetes/(pki|ssl)/.*" "data" "/var/lib/etcd")
-  (dict "of" "Kubespray" "certificate" "^/etc/ssl/etcd/ssl/.*" "data" "/var/lib/etcd")
-  (dict "of" "k3s and RKE2" "certificate" "^(.+)/server/tls/etcd/.*" "data" "${1}/server/db/etcd")
-  (dict "of" "k0s" "certificate" "^(.*/k0s)/pki/.*" "data" "${1}/etcd")
-  (dict "of" "minikube" "certificate" "^/var/lib/minikube/certs/.*" "data" "/var/lib/minikube/etcd")
+{{- $certificate := .Values.etcd.tls.hostPath.cert | default .Values.etcd.tls.hostPath.cacert | clean }}
+{{- $directories := dict
+  "^/etc/kubernetes/(pki|ssl)/etcd/.*" "/var/lib/etcd"
+  "^(.+)/server/tls/etcd/.*" "${1}/server/db/etcd"
+  "^(.*/k0s)/pki/.*" "${1}/etcd"
+  "^/var/lib/minikube/certs/.*" "/var/lib/minikube/etcd"
 }}
-{{- if regexMatch .certificate $ }}{{ regexReplaceAll .certificate $ .data }}{{ break }}{{ end }}
+{{- /* A node also has the API server's certificate, and Kubespray's, if etcd runs on other hosts. */}}
+{{- if .Derived.hasLocalEndpoint }}
+{{- $_ := set $directories "^/etc/(kubernetes/(pki|ssl)|ssl/etcd/ssl)/[^/]+$" "/var/lib/etcd" }}
 {{- end }}
+{{- $found := "" }}
+{{- range $pattern, $directory := $directories }}
+{{- if regexMatch $pattern $certificate }}{{ $found = regexReplaceAll $pattern $certificate $directory }}{{ end }}
+{{- end }}
+{{- $found }}
 {{- end }}
 
 {{/* Not empty if the values already set the variable, or use the volume's name or its path in the pod. */}}

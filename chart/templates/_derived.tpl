@@ -34,6 +34,7 @@
 {{- $tls := $values.etcd.tls }}
 {{- $_ := set .Derived "hasNodeCertificates" (all $tls.enabled (not $tls.existingSecret) (or $tls.hostPath.cert (not (or $tls.ca.existingSecret $tls.ca.existingConfigMap)))) }}
 {{- $isLocal := dig "ETCDCTL_ENDPOINTS" (join "," $values.etcd.endpoints) $extraEnv | regexMatch "127[.]0[.]0[.]1|localhost|\\[::1]|//[$][(]" }}
+{{- $_ := set .Derived "hasLocalEndpoint" $isLocal }}
 {{- $_ := set .Derived "usesNodeEtcd" (any .Derived.hasNodeCertificates (and $values.hostNetwork $isLocal) $values.etcd.dataDir) }}
 {{- include "etcd-upkeep.deriveDataDir" . }}
 {{- /* backup.hostPath by default, and in the presets. */}}

@@ -42,8 +42,9 @@ test("a preset mounts its distribution's directory, and one without the host net
   }
 });
 
-const withFiles = (directory: string, more: object = {}) => ({
+const withFiles = (directory: string, more: object = {}, host = '127.0.0.1') => ({
   etcd: {
+    endpoints: [`https://${host}:2379`],
     tls: {
       hostPath: { cacert: `${directory}/ca.crt`, cert: `${directory}/a.crt`, key: `${directory}/a.key` },
       ...more,
@@ -72,6 +73,10 @@ const CASES: [values: object, expected: object][] = [
   ],
   [{ etcd: { mountDataDir: false } }, {}],
   [{ etcd: { mountDataDir: 'false', dataDir: KUBEADM } }, {}],
+  [withFiles('/etc/kubernetes/pki'), { path: KUBEADM, ...DEFAULT }],
+  [withFiles('/etc/kubernetes/pki/etcd', {}, '10.0.0.1'), { path: KUBEADM, ...DEFAULT }],
+  [withFiles('/etc/kubernetes/pki', {}, '10.0.0.1'), {}],
+  [withFiles('/etc/ssl/etcd/ssl', {}, '10.0.0.1'), {}],
   [withFiles('/opt/etcd/pki'), {}],
   [{ etcd: { tls: SECRET } }, {}],
   [{ etcd: { tls: SECRET }, ...BUCKET }, {}],
