@@ -12,6 +12,11 @@ etcd:
       cacert: /var/lib/k0s/pki/etcd/ca.crt
       cert: /var/lib/k0s/pki/apiserver-etcd-client.crt
       key: /var/lib/k0s/pki/apiserver-etcd-client.key
+# The etcd user owns the data directory, so root needs a capability to check its disk. The directory is mounted read-only.
+securityContext:
+  capabilities:
+    add:
+      - DAC_OVERRIDE
 tolerations:
   - key: node-role.kubernetes.io/control-plane
     operator: Exists

@@ -29,8 +29,8 @@ tolerations:
     operator: Exists
   - key: node-role.kubernetes.io/etcd
     operator: Exists
-# With the profile cis or etcd, server-ca.crt is owned by the etcd user. If a run cannot read it (exit code 2), set
-# securityContext.capabilities.add: [DAC_OVERRIDE], or put the three files into a Secret (etcd.tls.existingSecret).
+# With the profile cis or etcd, the etcd user owns the data directory and server-ca.crt. A run then checks no disk space, and can
+# exit with 2. Set securityContext.capabilities.add: [DAC_OVERRIDE].
 # etcd is a static pod with kubeadm's liveness probe. If a defragmentation takes a minute or more, set
 #   control-plane-probe-configuration: etcd-liveness-failure-threshold=60
 # On Harvester, Elemental and Kairos, a reboot erases the default backup.hostPath. Set it to /opt/etcd-upkeep, or use a bucket.

@@ -82,7 +82,10 @@ const K0S: Omit<Layout, 'size'> = {
 
 test('k0s: with one controller, a run is complete', async () => {
   await using k0s = await startDistribution({ ...K0S, size: 1 });
-  const refused = await k0s.run('k0s', { podSecurityContext: { runAsGroup: 1000 } });
+  const refused = await k0s.run('k0s', {
+    podSecurityContext: { runAsGroup: 1000 },
+    securityContext: { capabilities: { add: [] } },
+  });
   assertMentions(refused.error, '0640', APISERVER_UID, 'supplementalGroups');
   assertCompleteRun(await k0s.run('k0s'));
 });

@@ -98,7 +98,7 @@ describe('drill and browse with any values', () => {
       // What securityContext adds applies to every pod of the release.
       const own = [
         ...(what.includes('capabilities') ? ['SYS_PTRACE'] : []),
-        ...(what.includes('kubespray') ? ['DAC_OVERRIDE'] : []),
+        ...(/kubespray|k0s/.test(what) ? ['DAC_OVERRIDE'] : []),
       ];
       for (const { name, securityContext } of listContainers(pod)) {
         const { capabilities = {} }: { capabilities?: { add?: string[] } } = Object(securityContext);
