@@ -328,10 +328,8 @@ defrag:
   minFragmentation: 0.45
   # -- Minimum file size for that rule
   minDbSize: 100Mi
-  # -- Quota usage from which a run defragments, and can cut `compaction.retention` to 1,000 revisions. A number from 0 to 1, where
-  # 0 means always. If the file has reached this usage and would shrink by at least `minReclaim`, a run defragments regardless of `maxPause`.
-  # Without NOSPACE, free pages alone cause no cut: with 0.8, the file must fill 80 % of the quota, and its pages in use over 50 %. The cut
-  # requires backups and `compaction.shortenWhenFull`, but not `defrag.enabled`. A run keeps more if kube-apiserver does.
+  # -- Quota usage from which a file is nearly full. A number from 0 to 1, where 0 means always. A run then defragments it regardless
+  # of `maxPause`, and can keep less history than `compaction.retention`. See docs/configuration.md.
   quotaUsage: 0.8
   # -- Minimum reclaimable space for that rule
   minReclaim: 32Mi
@@ -350,8 +348,8 @@ defrag:
   allowKnownBadVersions: false
 
 guard:
-  # -- Start a run if etcd is nearly full. A second CronJob checks the quota usage. Requires `compaction` or `defrag`. Without
-  # `defrag`, it only warns until NOSPACE. If it can start then, it starts a run, which cuts the history.
+  # -- Start a run if etcd is nearly full. A second CronJob checks the quota usage. Within 24 hours of a defragmentation, it usually
+  # only compacts or warns. Requires `compaction` or `defrag`. Without `defrag`, it starts no run before NOSPACE.
   enabled: true
   # -- Cron schedule of the checks. If empty, every ten minutes. As a rough estimate, Kubernetes writes 120 kB to etcd for each
   # check, depending on its version and your values. Compaction removes nearly all of it. Each check mounts the PVC, if there is

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { readdir } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { after, test } from 'node:test';
 import { STEP_NAMES } from '../../../src/run/plan/steps.ts';
 import { assertUntouched, captureState } from '../../support/etcd/cluster-state.ts';
@@ -94,14 +96,53 @@ test('flags alone configure a run on etcd with TLS, and its report names them', 
   assert.deepEqual(await readdir(store.path), ['prod']);
 });
 
+test('status ends with the newest backup that it can see, and with a verdict', async () => {
+  await using store = await scratchFolder('store');
+  const env = { ...cluster.env, ...BACKUP_ONLY, CLUSTER_NAME: 'prod', BACKUP_STORE: store.path };
+  const empty = await runJson(['status'], env);
+  assert.deepEqual([Object.keys(empty.newestBackup), empty.verdict.needsAction], [['reason'], false]);
+
+  await runCommand([], env);
+  const { backup } = assertRunEnded(await runCommand([], env), 0, 'nothing-needed');
+  assert.equal((await runJson(['status'], env)).newestBackup.name, backup?.name);
+  assert.match((await run(['status'], env)).stdout, /\nNewest backup: .* ago.*\nNo action needed: .*\n$/);
+
+  const { members } = empty;
+  const nearlyFull = await runJson(['status'], {
+    ...env,
+    QUOTA_BYTES: String(Math.round(members[0].dbSize / 0.93)),
+  });
+  assert.equal(nearlyFull.verdict.needsAction, true);
+});
+
+test('status shows the members even if the store does not respond', async () => {
+  await using silent = createServer().listen(0, '127.0.0.1');
+  await once(silent, 'listening');
+  silent.on('connection', (socket) => socket.resume());
+  const { members, newestBackup } = await runJson(['status'], {
+    ...cluster.env,
+    CLUSTER_NAME: 'prod',
+    BACKUP_STORE: 's3://backups',
+    AWS_ENDPOINT_URL: `http://127.0.0.1:${Object(silent.address()).port}`,
+    AWS_REGION: 'us-east-1',
+    AWS_ACCESS_KEY_ID: 'test',
+    AWS_SECRET_ACCESS_KEY: 'test-secret',
+  });
+  assert.deepEqual([members.length, Object.keys(newestBackup)], [3, ['reason']]);
+});
+
 // The last test that uses the cluster: the member stays down.
 test('status exits with 5 if a member is down, and names it', async () => {
   const [member = assert.fail()] = await cluster.followers();
   await member.stop();
-  const { problemCodes, steps, members } = await runJson(['status'], { ...cluster.env, ...POLICY }, 5);
+  const { problemCodes, steps, members, verdict } = await runJson(
+    ['status'],
+    { ...cluster.env, ...POLICY },
+    5,
+  );
   assert.deepEqual(
-    [problemCodes, steps.backup.would, steps.compact.would],
-    [['member-unreachable'], 'do', 'refuse'],
+    [problemCodes, steps.backup.would, steps.compact.would, verdict.needsAction],
+    [['member-unreachable'], 'do', 'refuse', true],
   );
   assert.equal(members.find(({ id }: { id: string }) => id === member.id).dbSize, undefined);
   const { stdout } = await run(['status'], { ...cluster.env, ...POLICY }, 5);
@@ -112,9 +153,16 @@ test('status exits with 5 if a member is down, and names it', async () => {
 test('status exits with 5 for an alarm, even if a run would disarm it', async () => {
   await using full = await startFullCluster();
   const env = { ...full.cluster.env, ...POLICY };
-  const { alarms, steps } = await runJson(['status'], env, 5);
-  assert.deepEqual([pluck(alarms, 'type'), steps.disarm.would], [['NOSPACE'], 'do']);
+  const { alarms, steps, verdict } = await runJson(['status'], env, 5);
+  assert.deepEqual(
+    [pluck(alarms, 'type'), steps.disarm.would, verdict.needsAction],
+    [['NOSPACE'], 'do', true],
+  );
   assert.match((await run(['status'], env, 5)).stdout, /^ALARM +NOSPACE .*m0 /m);
+
+  await using store = await scratchFolder('store');
+  assertRunEnded(await runCommand([], { ...env, BACKUP_STORE: store.path }), 0, 'ok');
+  assert.equal((await runJson(['status'], env)).verdict.needsAction, false);
 });
 
 test('status reports an unreachable etcd or a wrong configuration only on standard error', async () => {

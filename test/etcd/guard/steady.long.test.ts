@@ -79,7 +79,7 @@ describe('a steady file', () => {
     assert.ok((await check(t, steady)).lines.some(hasMessage('no run is needed')));
   });
 
-  test('with a batch job before each check, the guard defragments once', async (t) => {
+  test('with a batch job before each check, the guard pauses no member', async (t) => {
     await using steady = await startDefragmented(82);
     const pauses = [];
     while (pauses.length < 3) {
@@ -88,7 +88,8 @@ describe('a steady file', () => {
       await steady.compact();
       await steady.passIntervals(1, 1);
     }
-    assert.deepEqual(pauses, [3, 0, 0]);
+    assert.deepEqual(pauses, [0, 0, 0]);
+    assert.equal(await steady.cluster.etcdctl('alarm', 'list'), '');
   });
 
   test('the guard frees the space of one burst, and advises a run for the next, which frees it', async (t) => {
@@ -131,7 +132,7 @@ describe('on the day of a defragmentation, the guard still acts', () => {
       await using steady = await startDefragmented(74);
       for (const percent of earlier) await steady.passIntervals(1, percent);
       await steady.write(now);
-      assert.equal((await check(t, steady, { BACKUP_STORE: `${steady.cluster.folder}/${store}` })).pauses, 3);
+      assert.ok((await check(t, steady, { BACKUP_STORE: `${steady.cluster.folder}/${store}` })).report);
       await steady.write(12);
       assert.equal(await steady.cluster.etcdctl('alarm', 'list'), '');
     });

@@ -121,6 +121,16 @@ describe('the members', () => {
     assert.equal(report.members[2]?.after, undefined);
   });
 
+  test('on a busy etcd, the reclaimed space agrees with the sizes in the table', () => {
+    const sizes = { dbSizeBefore: 500 * MIB, dbSizeAfter: 100 * MIB };
+    const { members, reclaimedBytes } = reportFor({
+      clusterStatus: fakeThreeMembers(),
+      members: new Map([[toMemberId('a'), { defragmented: true, reason: 'defragmented', ...sizes }]]),
+      membersAfter: [fakeMember('a', { status: { dbSize: 130 * MIB } })],
+    });
+    assert.equal(reclaimedBytes, Number(members[0]?.before?.dbSize) - 130 * MIB);
+  });
+
   test('a file that is larger after its defragmentation is in the summary, and has reclaimed nothing', () => {
     const id = toMemberId('a');
     const summarize = (dbSizeBefore: number, dbSizeAfter: number) => {
