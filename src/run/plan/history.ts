@@ -11,6 +11,9 @@ type Counted = Pick<PastManifest, 'database' | 'usage'>;
 const toFileBytes = ({ database, usage }: Counted, valueBytes: number): number =>
   database && usage ? (valueBytes * database.inUse) / Math.max(1, getTotalBytes(usage.total)) : 0;
 
+/** New revisions leave pages partly empty, so they can take this many times their bytes, even if the live data is packed better. */
+const HISTORY_OVERHEAD = 1.5;
+
 /**
  * The history that returns after a run at NOSPACE has removed it: two of kube-apiserver's compaction intervals. 0 if it is unknown.
  * @param backups newest first. One that follows such a run has too little history to show the size of a revision
@@ -22,7 +25,8 @@ export function estimateReturningHistory(cluster: ClusterStatus, backups: readon
     const { deletedBytes = 0 } = backup.usage ?? {};
     // The history of a cleanup does not return.
     if (revisions - keys <= interval / 2 || deletedBytes > historyBytes / 2) continue;
-    return 2 * toFileBytes(backup, historyBytes) * Math.min(1, interval / (revisions - keys));
+    const fileBytes = Math.max(toFileBytes(backup, historyBytes), HISTORY_OVERHEAD * historyBytes);
+    return 2 * fileBytes * Math.min(1, interval / (revisions - keys));
   }
   return 0;
 }

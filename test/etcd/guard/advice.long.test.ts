@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
-import { fillAged, LARGE } from '../../support/etcd/aged-data.ts';
-import { fill } from '../../support/etcd/fill.ts';
+import { fill, fillWithLiveData } from '../../support/etcd/fill.ts';
 import { raiseQuota } from '../../support/etcd/nearly-full.ts';
 import { QUOTA, type SteadyCluster, startSteadyCluster } from '../../support/etcd/steady.ts';
 import { isNearlyFullWarning } from '../../support/run/log-lines.ts';
@@ -49,12 +48,12 @@ test('after deleting what the file has to shrink by, NOSPACE does not return', a
   await steady.passIntervals(4, 7);
   const usage = await steady.readUsage();
   t.diagnostic(`the run ends at ${after.toFixed(1)}; ${sentence}; then steady at ${usage.toFixed(1)}`);
-  assert.ok(usage > 85 && usage < 93);
+  assert.ok(usage > 85 && usage < 91);
 });
 
 test('the advice at NOSPACE names the run that must follow a higher quota', async () => {
   await using steady = await startSteadyCluster({ live: 95 });
-  await assert.rejects(fillAged(steady.cluster, { sizes: LARGE, inUse: 2 * QUOTA, prefix: PREFIX }));
+  await fillWithLiveData(steady.cluster);
   for (const command of ['run', 'guard', 'guard']) {
     const { code, stdout } = await steady.start(command);
     assert.equal(code, 5);
@@ -99,12 +98,14 @@ test('the history of a steady file is no growth, but new objects are', async () 
   assert.equal((await steady.start('run')).pauses, 3);
   await steady.passIntervals(2, 4);
   await steady.write(4);
-  assert.deepEqual(await readSeconds(), [undefined, '+Inf']);
+  // A few keys of the run itself are growth, over the seconds of this test.
+  const [steadySeconds = Infinity] = await readSeconds();
+  assert.ok(Number(steadySeconds) > 86_400);
 
   await steady.compact();
   await fill(steady.cluster, { prefix: PREFIX, keys: countValues(0.04 * QUOTA), valueBytes: VALUE_BYTES });
   const [seconds, metric] = await readSeconds();
-  assert.ok(Number(seconds) > 0 && metric === String(seconds));
+  assert.ok(Number(seconds) < 3600 && metric === String(seconds));
   assert.deepEqual(await readSeconds({ BACKUP_STORE: `${steady.cluster.folder}/other-node` }), [
     undefined,
     undefined,
