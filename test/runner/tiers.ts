@@ -92,6 +92,7 @@ export const TIERS = {
       'k3s-pause.long',
       'k3s-several.long',
       'kubeadm-advice.long',
+      'kubeadm-burst.long',
       'kubeadm-node-disks.long',
       'kubeadm-nospace.long',
       'kubeadm-overlay.long',

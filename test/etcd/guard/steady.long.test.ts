@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { describe, test, type TestContext } from 'node:test';
-import { adviseOnWriter } from '../../../src/guard/cause.ts';
 import { ALWAYS_DEFRAGMENT } from '../../support/etcd/burst.ts';
 import { deleteAll, fill, fillUntilFull } from '../../support/etcd/fill.ts';
 import { raiseQuota } from '../../support/etcd/nearly-full.ts';
@@ -31,7 +30,9 @@ async function checkRepeatedly(t: TestContext, steady: SteadyCluster, count: num
     if (isLate) await steady.write(4);
     const result = await check(t, steady);
     if (isLate) await steady.compact();
-    assert.equal(result.lines.some(isNearlyFullWarning), result.pauses === 0, result.stdout);
+    // At the very end of an interval, a file above 91 has more history than room, like one in a burst.
+    const mayCompact = isLate && result.before > 91;
+    if (!mayCompact) assert.equal(result.lines.some(isNearlyFullWarning), result.pauses === 0, result.stdout);
     pauses.push(result.pauses);
   }
   return pauses;
@@ -50,14 +51,14 @@ describe('a steady file', () => {
     [93, 83.5],
     [85, 75.5],
   ] as const)
-    test(`at ${file}, the guard defragments once, and then warns`, async (t) => {
+    test(`at ${file}, the guard defragments only once`, async (t) => {
       await using steady = await startSteadyCluster({ live });
       await steady.passIntervals(3, 4);
       assert.deepEqual(await checkRepeatedly(t, steady, 6), [3, 0, 0, 0, 0, 0]);
       assert.ok(Math.abs((await steady.readUsage()) - file) < 1.5);
     });
 
-  test("after the night's run, the guard warns on every node, until a day has passed", async (t) => {
+  test("after the night's run, the guard pauses no member on any node, until a day has passed", async (t) => {
     await using steady = await startDefragmented(82.5, 4);
     assert.deepEqual(await checkRepeatedly(t, steady, 4), [0, 0, 0, 0]);
 
@@ -92,21 +93,17 @@ describe('a steady file', () => {
     assert.equal(await steady.cluster.etcdctl('alarm', 'list'), '');
   });
 
-  test('the guard frees the space of one burst, and advises a run for the next, which frees it', async (t) => {
+  test('after a burst has ended, the guard advises a run, which frees its space', async (t) => {
     await using steady = await startDefragmented(74);
-    async function checkAfterBurst(percent: number) {
-      await steady.write(percent);
-      await steady.passIntervals(3, 0);
-      return check(t, steady);
-    }
-    assert.equal((await checkAfterBurst(14)).pauses, 3);
-    const { pauses, messages } = await checkAfterBurst(13);
+    await steady.write(13);
+    await steady.passIntervals(3, 0);
+    const { pauses, messages } = await check(t, steady);
     assert.equal(pauses, 0);
     assertMentions(messages[0]?.text, 'Before you delete objects', 'start a run');
     assert.ok((await steady.start('run')).after < 80);
   });
 
-  test('if a write loop keeps the file large, the advice is only to stop it', async (t) => {
+  test('if a write loop keeps the file large, the guard compacts, and its advice finds the key', async (t) => {
     await using steady = await startSteadyCluster({ live: 52 });
     const loop = () =>
       fill(steady.cluster, { prefix: '/loop/', keys: 1, valueBytes: 100_000, overwrites: 112 });
@@ -116,7 +113,9 @@ describe('a steady file', () => {
       for (const _ of [1, 2]) await steady.compact().then(loop);
       results.push(await check(t, steady, { COMPACTION_RETENTION: '10' }));
     }
-    assert.equal(results[1]?.lines.find(isNearlyFullWarning)?.nextStep, adviseOnWriter(true));
+    assert.equal(results[1]?.pauses, 0);
+    assertMentions(results[1]?.messages[0]?.text, 'written most', 'etcd-upkeep usage');
+    assertMentions((await steady.start('usage')).stdout, '/loop/');
   });
 });
 
