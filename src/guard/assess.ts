@@ -84,7 +84,7 @@ export async function assessRescue(
   const reason = `${formatQuotaUsage(fullest)}; ${decision.reason}`;
   if (decision.kind === 'pause') return { kind: 'pause', reason };
 
-  const { isWriteLoop, isUnclear: _isUnclear, ...fields } = cause ?? {};
+  const { isWriteLoop, ...fields } = cause ?? {};
   log.warn(
     { reason, ...fields },
     decision.lacksGain

@@ -19,8 +19,6 @@ export interface Cause extends Partial<TopResource> {
   nextStep?: string;
   /** Whether a client that overwrites keys is the cause. It is not logged. */
   isWriteLoop?: true;
-  /** Whether only a backup can show the cause. It is not logged. */
-  isUnclear?: true;
 }
 
 /** Overwritten values are the cause from this part of the file on. Live data is if everything else takes less. */
@@ -39,7 +37,8 @@ export const adviseOnWriter = (isKubernetes: boolean): string =>
     : 'Then start a run with COMPACTION_RETENTION=0, which removes all history.');
 
 const adviseOnMeasuring = (config: Config): string =>
-  `Before you delete objects or stop a client, start a run, and see what uses the space with ${formatUsageCommand(config)}.`;
+  'Before you delete objects or stop a client, see what uses the space with ' +
+  `${config.backup.enabled ? 'etcd-upkeep backup and ' : ''}${formatUsageCommand(config)}.`;
 
 export function findCause(
   space: Space,
@@ -99,7 +98,6 @@ export function findCause(
     historyBytes,
     rewrittenKeys,
     nextStep: adviseOnMeasuring(config),
-    isUnclear: true,
   };
 }
 

@@ -101,8 +101,9 @@ export async function examineMember(examination: Examination): Promise<RescueDec
     cause.nextStep = cause.isWriteLoop ? `${decision.nextStep} ${cause.nextStep}` : decision.nextStep;
   else if (cause.nextStep !== undefined)
     for (const advice of listSettingAdvice(cluster, config)) cause.nextStep += ` ${advice}.`;
-  // Without backups, the estimate is a minimum. With an unclear cause, the advice is a run, whose backup shows it.
-  return { ...decision, cause, lacksGain: decision.lacksGain === true && mayGuess && !cause.isUnclear };
+  // Without backups, the decision has used a minimum.
+  const mayHelp = !mayGuess && space.reclaimable - refilledBytes >= config.defrag.minReclaimBytes;
+  return { ...decision, cause, lacksGain: decision.lacksGain === true && !mayHelp };
 }
 
 function planRevisions({ revision, compactRevision = 0 }: ClusterStatus, plan: Plan): Revisions {

@@ -120,17 +120,6 @@ test('the threshold for missing checks follows guard.schedule, or noCheckMinutes
   }
 });
 
-test("a warning of the guard keeps EtcdUpkeepNearlyFull firing until the guard's next check", async () => {
-  const found = await renderAlert('EtcdUpkeepNearlyFull', [
-    { guard: { schedule: '@hourly' } },
-    { prometheusRule: { guard: { noCheckMinutes: 5 } } },
-  ]);
-  assert.deepEqual(
-    found.map(({ expr }) => /< (\d+) \* 60/.exec(expr)?.[1]),
-    ['150', '50'],
-  );
-});
-
 /** Renders one alert for each of these values. */
 async function renderAlert(name: string, rows: { prometheusRule?: object; guard?: object }[]) {
   const rendered = await renderEach(

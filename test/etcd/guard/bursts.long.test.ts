@@ -41,6 +41,8 @@ describe('a burst that exceeds the room by a tenth, on the day of a defragmentat
   });
 });
 
+const isResult = ({ msg }: { msg?: unknown }) => msg === 'report' || /nearly full|so soon/.test(String(msg));
+
 test('--every compacts again whenever a long burst grows the file, and keeps three of those backups', async (t) => {
   await using steady = await startAfterNight(60);
   await steady.passIntervals(1, 5);
@@ -53,8 +55,6 @@ test('--every compacts again whenever a long burst grows the file, and keeps thr
     const seen = loop.lines.length;
     await steady.write(4);
     if ((await steady.readUsage()) < 80) continue;
-    const isResult = ({ msg }: { msg?: unknown }) =>
-      msg === 'report' || /nearly full|so soon/.test(String(msg));
     await loop
       .waitForLine((line) => isResult(line) && loop.lines.indexOf(line) >= seen, 6000)
       .catch(() => undefined);

@@ -178,7 +178,7 @@ describe('live data that fills the quota', () => {
     assert.equal((await listKeys(proxied, EVENTS)).length, 40);
   });
 
-  test('expendable objects that were written after the backup are not deleted', async () => {
+  test('expendable objects that were written after the backup are deleted only after another', async () => {
     await using proxied = await startProxiedCluster({ size: 3, quotaBytes: QUOTA });
     await fill(proxied.cluster, { prefix: SECRETS, keys: 500, valueBytes: VALUE_BYTES });
     await waitUntil('half of the quota is used', async () =>
@@ -186,10 +186,13 @@ describe('live data that fills the quota', () => {
     );
     beforeFirst(proxied, 'KV/Compact', () => fillWithLiveData(proxied.cluster, EVENTS));
     const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_QUOTA_USAGE: '0.5', GUARD_EXPENDABLE: 'events' });
-    const report = assertRunEnded(await runJob(env, { args }), 5, 'partial');
-    assertSteps(report, { backup: 'done', compact: 'done', disarm: 'refused' });
-    assert.equal(report.deleted, undefined);
-    const left = await listKeys(proxied, EVENTS);
-    assert.ok(left.includes(`${EVENTS}1-0-000000`), 'no backup has this Event');
+    const result = await runJob(env, { args });
+    const second = assertRunEnded(result, 0, 'ok');
+    const first = Object(result.lines.find(({ msg }) => msg === 'report'));
+    assertSteps(first, { backup: 'done', compact: 'done', disarm: 'refused' });
+    assert.equal(first.deleted, undefined);
+    assert.ok(Number(second.deleted?.[0]?.count) > 0);
+    const saved = second.usage?.resources.find(({ resource }) => resource === 'events')?.keys;
+    assert.equal(saved, (await listKeys(proxied, EVENTS)).length + Number(second.deleted?.[0]?.count));
   });
 });

@@ -5,7 +5,7 @@ import { setAlarm } from '../../support/etcd/alarm.ts';
 import { chooseQuota, fillNamespaces, FLOODED_NAMESPACE, floodWithEvents } from '../../support/etcd/flood.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
-import { hasMessage } from '../../support/run/log-lines.ts';
+import { isNearlyFullWarning } from '../../support/run/log-lines.ts';
 import { getReport } from '../../support/run/report.ts';
 
 const EVENTS = Number(process.env.TEST_EVENTS ?? 40_000);
@@ -35,10 +35,11 @@ test('during a flood, no command makes etcd count more than 25 times its keys', 
 
   const check = await run('guard');
   assert.ok(check.counted >= EVENTS);
-  assert.partialDeepStrictEqual(
-    check.result.lines.find(hasMessage('a database is nearly full, and a run would not help')),
-    { resource: 'events', namespace: FLOODED_NAMESPACE, count: EVENTS + 1100 },
-  );
+  assert.partialDeepStrictEqual(check.result.lines.find(isNearlyFullWarning), {
+    resource: 'events',
+    namespace: FLOODED_NAMESPACE,
+    count: EVENTS + 1100,
+  });
   assert.ok((await run('run', { DRY_RUN: 'true' })).counted < 2 * EVENTS);
   await run('status');
   await run('backup', { BACKUP_CHECK_STRUCTURE: 'false' });

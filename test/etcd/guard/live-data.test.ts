@@ -7,7 +7,7 @@ import { getReport } from '../../support/run/report.ts';
 import { startWebhook } from '../../support/run/webhook.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill, fillRevisions } from '../../support/etcd/fill.ts';
-import { hasMessage } from '../../support/run/log-lines.ts';
+import { hasMessage, isNearlyFullWarning } from '../../support/run/log-lines.ts';
 import { startProxiedCluster } from '../../support/proxies/proxied-cluster.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { runJob } from '../../support/process/run-job.ts';
@@ -44,6 +44,10 @@ test('live data that nearly fills the quota is reported in a warning and in metr
   );
   assert.doesNotMatch(metrics, /last_success/);
   assert.deepEqual(await listFiles(store), files);
+
+  assertMentions(String(warning.nextStep), 'etcd-upkeep backup and etcd-upkeep usage');
+  assert.equal((await runJob(env, { args: ['backup'] })).code, 0);
+  assert.equal((await runJson(['usage'], env)).resources[0].resource, 'events');
 });
 
 test("a rescue's own records in etcd start no second one, but a client's write does", async () => {
@@ -79,9 +83,7 @@ test('if history fills the database, the guard names the key that is written, al
   async function findWarning() {
     const { lines, stdout } = await runJob(full, { args: ['guard'] });
     assert.doesNotMatch(stdout, /shop/);
-    return (
-      lines.find(hasMessage('a database is nearly full, and a run would not help')) ?? assert.fail(stdout)
-    );
+    return lines.find(isNearlyFullWarning) ?? assert.fail(stdout);
   }
 
   const { rewrittenKeys, nextStep } = await findWarning();

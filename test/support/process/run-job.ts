@@ -32,7 +32,7 @@ export interface JobResult {
   lines: LogLine[];
   stdout: string;
   stderr: string;
-  /** The line whose `msg` is `report`. */
+  /** The last line whose `msg` is `report`. */
   report: LogLine | undefined;
   terminationMessage: string | undefined;
   /** The peak resident memory, sampled every 20 ms. Only on Linux, and for a new process. */
@@ -84,7 +84,7 @@ const tooLongError = (ms: number, log: string) =>
 
 const readResults = async (lines: LogLine[], terminationLog: string) => ({
   lines,
-  report: lines.find(({ msg }) => msg === 'report'),
+  report: lines.findLast(({ msg }) => msg === 'report'),
   terminationMessage: await readFile(terminationLog, 'utf8').catch(() => undefined), // it may write none
 });
 
