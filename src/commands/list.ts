@@ -57,7 +57,7 @@ async function listBackups(
 ): Promise<number> {
   const { env, print, note, signal, columns: width } = context;
   const settings = loadStoreSettings(env);
-  const earlier = await findEarlierBackups(env, settings.store, signal);
+  const earlier = await findEarlierBackups(settings.store, signal);
   if (earlier !== undefined) note(formatDiagnostic(earlier));
   const found = await findRepository(settings, context);
   if (found.kind === 'nothing') {

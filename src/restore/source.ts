@@ -173,7 +173,7 @@ export async function useNodeStore(context: CommandContext, node: Node): Promise
     ...context.env,
   };
   try {
-    const earlier = await findEarlierBackups(env, loadStoreSettings(env).store, context.signal);
+    const earlier = await findEarlierBackups(loadStoreSettings(env).store, context.signal);
     if (earlier !== undefined) context.note(formatDiagnostic(earlier));
   } catch (error) {
     // Not every restore needs a store. One that does reports the wrong setting.

@@ -65,7 +65,7 @@ export async function runAndReport(
   if (origin.isRepeat) recorder.record({ isRepeat: true });
   const stepLog = isBrief ? view.wrapLog(log) : log;
   const runContext = { version, log: stepLog, recorder, signal, holder, redact: redactor.text, ...origin };
-  await runConfigured(configuration, context.env, runContext);
+  await runConfigured(configuration, runContext);
 
   const finishedAt = clock();
   const readReport = (): Report => buildReport(recorder.state, finishedAt, redactor.data);
@@ -98,11 +98,7 @@ export async function runAndReport(
   return runAndReport(configuration, context, log, { ...origin, isRepeat: true });
 }
 
-async function runConfigured(
-  configuration: Configuration,
-  env: CommandContext['env'],
-  context: RunContext,
-): Promise<void> {
+async function runConfigured(configuration: Configuration, context: RunContext): Promise<void> {
   const { version, log, recorder, signal } = context;
   if (!configuration.ok) return recorder.recordConfigError(configuration.error);
   const { dryRun, backup, etcd } = configuration.config;
@@ -110,7 +106,7 @@ async function runConfigured(
     backup.enabled && backup.store.kind !== 'file' ? backup.store.access?.credentialsFrom : undefined;
   log.info({ version, dryRun, credentialsFrom }, 'run started');
   const [earlierBackups, risk] = await Promise.all([
-    backup.enabled ? findEarlierBackups(env, backup.store, signal) : undefined,
+    backup.enabled ? findEarlierBackups(backup.store, signal) : undefined,
     backup.enabled ? findStoreRisk(backup.store, backup.hostPath, etcd.tls?.cert) : undefined,
     runJob(configuration.config, context),
   ]);

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
-import { readdir, readFile, rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeEach, test } from 'node:test';
-import { RELEASED_STORE, ZSTD } from '../../support/backups/released-store.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { fill } from '../../support/etcd/fill.ts';
 import { fakeClusterHistory, toStoreFiles } from '../../support/fleet/clusters.ts';
@@ -16,7 +15,6 @@ import {
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { BACKUP_ONLY } from '../../support/run/settings.ts';
-import { assertMentions } from '../../support/util/mentions.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { waitUntil } from '../../support/util/wait.ts';
 import { HANG, injectAt } from '../faults.ts';
@@ -111,18 +109,4 @@ test('a damaged download leaves no file', async () => {
   );
   await assertCommandRefused(FETCH, PROD, 4, 'backup-damaged');
   assert.deepEqual(await readdir(out.path), []);
-});
-
-test('backups of an earlier version behind a space at the end of BACKUP_STORE are named by list and by a run', async () => {
-  const env = { ...PROD, BACKUP_STORE: 's3://backups/earlier ' };
-  assert.doesNotMatch(await listNotes(env), /store-misplaced/);
-  for (const file of [ZSTD, `${ZSTD}.json`])
-    await server.put(`earlier /prod/${file}`, await readFile(join(RELEASED_STORE, 'prod', file)));
-  assertMentions(await listNotes(env), '"s3://backups/earlier /prod"', '[store-misplaced]');
-  assert.deepEqual((await backUp(env)).warningCodes, ['store-misplaced']);
-  assert.ok((await server.keys()).some((key) => key.startsWith('earlier/prod/')));
-  // Without the space, the other prefix gets no request.
-  proxy.reset();
-  await listNotes({ ...env, BACKUP_STORE: env.BACKUP_STORE.trim() });
-  assert.ok(proxy.requests.every(({ prefix }) => prefix === undefined || prefix.startsWith('earlier/')));
 });
