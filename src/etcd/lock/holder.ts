@@ -1,5 +1,4 @@
 import { Failure } from '../../errors.ts';
-import { getString, tryParseJson } from '../../util/json.ts';
 
 /** Identifies one acquisition of the lock. A backup's manifest records it. */
 export interface LockIdentity {
@@ -31,16 +30,3 @@ const BACKUP_MARK = ' (backup)';
 export const markBackupOnly = (name: string): string => `${name}${BACKUP_MARK}`;
 
 export const isBackupOnly = ({ value }: LockHolder): boolean => value.includes(BACKUP_MARK);
-
-/** How long before its backup a run of an earlier version may have begun to take the lock. */
-const MAX_LEAD_MS = 10 * 60_000;
-
-/** Whether the run that holds this lock took the backup. Manifests of earlier versions name no lock, so their time decides. */
-export function isBackupOfHolder(
-  backup: { lock?: LockIdentity; startedAt: string },
-  holder: LockHolder,
-): boolean {
-  if (backup.lock !== undefined) return backup.lock.id === holder.id;
-  const leadMs = Date.parse(backup.startedAt) - Date.parse(getString(tryParseJson(holder.value), 'since'));
-  return leadMs >= 0 && leadMs <= MAX_LEAD_MS;
-}

@@ -4,13 +4,7 @@ import { validateInOrder } from '../../backup/validate.ts';
 import type { Config } from '../../config/config.ts';
 import { formatError, isBug } from '../../errors.ts';
 import type { ClusterClient } from '../../etcd/cluster/discover.ts';
-import {
-  isBackupOfHolder,
-  isBackupOnly,
-  LockHeldError,
-  type LockHolder,
-  markBackupOnly,
-} from '../../etcd/lock/holder.ts';
+import { isBackupOnly, LockHeldError, type LockHolder, markBackupOnly } from '../../etcd/lock/holder.ts';
 import { Lock, takeLock } from '../../etcd/lock/lock.ts';
 import { openStore } from '../../storage/open.ts';
 import type { RunContext } from '../context.ts';
@@ -97,7 +91,7 @@ async function findBackupOfHolder(
     const store = await openStore(config.backup.store, cluster, limited);
     const newest = (await readCatalog(store)).filter(isComplete).slice(0, MAX_MANIFESTS);
     for await (const backup of validateInOrder({ store, cluster, clusterId: client.id }, newest))
-      if (backup.ok && isBackupOfHolder(backup.manifest, holder)) return backup.manifest;
+      if (backup.ok && backup.manifest.lock?.id === holder.id) return backup.manifest;
   } catch (error) {
     signal.throwIfAborted();
     if (isBug(error)) throw error;
