@@ -140,7 +140,7 @@ const FIELDS = object({
   usage: optional(USAGE),
   /** The lock that the run held; missing if it had none. */
   lock: optional(object({ id: STRING, revision: COUNT })),
-  /** Shows earlier versions whether a clock has jumped since; missing unless COMPACTION_RETENTION is a duration. */
+  /** Only in backups of earlier versions. The marks of the timeline have the clocks. */
   clocks: optional(CLOCKS),
   node: optional(STRING),
   /** Why the backup is kept until it is released; missing if it is not held. */

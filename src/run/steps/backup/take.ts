@@ -225,7 +225,6 @@ function createManifest(
     ...(hashKV && { hashKV }),
     ...(usage && { usage }),
     ...(lock.identity && { lock: lock.identity }),
-    ...(cluster.timeline && { clocks: cluster.timeline.clocks }),
     ...(config.nodeName !== undefined && { node: config.nodeName }),
     ...(config.backup.hold !== undefined && { hold: config.backup.hold }),
     ...(isRescue && { rescue: true }),
