@@ -52,10 +52,10 @@ const OPTIONS = {
     help: 'roll back one restore; a repeat rolls back another',
   },
   start: { type: 'boolean', help: 'in a script: start etcd when the others stop' },
-  // A backup's name or file is allowed: a released manual adds it.
   ticket: {
     type: 'string',
     value: 'TICKET',
+    conflicts: ['ARGUMENT'],
     ignores: ['initial-cluster'],
     isUnique: true,
     help: 'in a script: stop, and join after --start',

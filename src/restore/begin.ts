@@ -191,8 +191,7 @@ const createTicket = (
   initialCluster: formatInitialCluster(plan.members),
   token,
   bumpRevision: revision,
-  // Released versions do not know the version of a unit, and refuse a ticket that has one.
-  etcd: toMinorVersion(member.unit === undefined ? member.version : undefined),
+  etcd: toMinorVersion(member.version),
 });
 
 /** The backup's cluster is a predecessor only if this node was its member. Otherwise the restore may create a clone. */

@@ -242,13 +242,13 @@ async function listMissingPeers(target: Target, journal: Journal): Promise<Peer[
   );
 }
 
-/** Scripts search this text for the ticket, for `its new data are ready`, and for the path between `copy` and `of this node`. */
+/** Scripts search this text for the ticket. */
 async function describePause(target: Target, journal: Journal): Promise<string> {
-  const stopped = `etcd on ${target.member.name} is now stopped, and its new data are ready.`;
+  const stopped = `etcd on ${target.member.name} is now stopped, and its new data is ready.`;
   const start =
     'When etcd is stopped on all of them, run this on each one, this one too: etcd-upkeep restore --start\n';
   if (journal.method === 'join' || journal.ticket === undefined)
-    return `${stopped} They come from the first node.\n${start}`;
+    return `${stopped} It comes from the first node.\n${start}`;
   const writable = await findWritableClusters(target, journal);
   refuseReturnedCluster(journal, writable);
   const command = await announceRestore(target, writable);
@@ -256,7 +256,7 @@ async function describePause(target: Target, journal: Journal): Promise<string> 
 
   etcd-upkeep restore --ticket ${encodeTicket(journal.ticket)} --yes
 
-They get the data from this node, so there is no need to copy ${target.node.toHostPath(journal.snapshot)} of this node.
+They get the data from this node.
 ${start}Without a ticket: run ${command} on them, and --start only here.
 `;
 }

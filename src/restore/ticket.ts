@@ -9,8 +9,7 @@ const TEXT = z.string().check(z.minLength(1));
 /**
  * Instructs another node to join a restore. The first node prints it if it runs without a terminal. It holds no secret.
  *
- * With format 1, the first node restored all members at once. Versions that write format 1 refuse format 2: they would
- * build a second cluster from it.
+ * With format 1, the first node restored all members at once.
  */
 export type Ticket = z.infer<typeof TICKET>;
 const TICKET = z.object({

@@ -33,26 +33,20 @@ before(async () => {
 
 after(() => stack.disposeAsync());
 
-async function runReleased(node: FakeNode, code: number, ...args: string[]): Promise<string> {
+async function runReleased(node: FakeNode, ...args: string[]): Promise<string> {
   const env = { PATH: await createPath(node.root) };
   const result = await runJob(env, { script, args: ['restore', ...args, '--root', node.root] });
-  return assertCommandEnded(result, code).stdout;
+  return assertCommandEnded(result, 0).stdout;
 }
 
 const begin = async (node = cluster.node(0)) =>
-  findTicket(await runReleased(node, 0, file, '--replace-healthy', '--yes'));
+  findTicket(await runReleased(node, file, '--replace-healthy', '--yes'));
 const runEverywhere = (...args: string[]) =>
   Promise.all(cluster.nodes.map((node) => restoreOn(node, ...args)));
 
-test('the release refuses a ticket of this version, from which it would build a second cluster', async () => {
-  const ticket = findTicket(await restoreOn(cluster.node(0), file, '--replace-healthy', '--yes'));
-  await runReleased(cluster.node(1), 2, file, '--ticket', ticket, '--yes');
-  await restoreOn(cluster.node(0), '--undo');
-});
-
 test('all nodes were prepared by the release: they start, and go back', async () => {
   const ticket = await begin();
-  for (const node of cluster.nodes.slice(1)) await runReleased(node, 0, file, '--ticket', ticket, '--yes');
+  for (const node of cluster.nodes.slice(1)) await runReleased(node, file, '--ticket', ticket, '--yes');
   await runEverywhere('--start', '--yes');
   await assertOneCluster(cluster.nodes, 'then');
   await runEverywhere('--undo', '--yes');
@@ -72,7 +66,7 @@ test('each node was restored on its own by the release: --start is refused, and 
 
 test('only the first node was prepared by the release: the others use its ticket, or --join', async () => {
   const ticket = await begin();
-  await restoreOn(cluster.node(1), file, '--ticket', ticket, '--yes');
+  await restoreOn(cluster.node(1), '--ticket', ticket, '--yes');
   await Promise.all([
     restoreOn(cluster.node(0), '--start', '--yes'),
     restoreOn(cluster.node(1), '--start', '--yes'),

@@ -46,7 +46,7 @@ test('all nodes stop, and start as one new cluster with equal data', async () =>
   const ticket = findTicket(await restoreOn(first, file, ...FORCE));
   assert.equal(findTicket(await restoreOn(first, file)), ticket);
   assert.match(await failOn(first, 5, 'restore-second-cluster', '--start'), /cp-2 .*cp-3 /);
-  for (const node of others) await restoreOn(node, file, '--ticket', ticket, '--yes');
+  for (const node of others) await restoreOn(node, '--ticket', ticket, '--yes');
   for (const node of cluster.nodes) assert.deepEqual(node.running(), []);
   for (const output of await startAll()) assert.match(output, /restore --accept/);
   for (const node of cluster.nodes) assert.deepEqual(node.running(), ['etcd', 'kube-apiserver']);

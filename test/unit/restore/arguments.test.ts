@@ -35,6 +35,7 @@ test('arguments that contradict each other are refused with exit code 2', async 
     '--join --undo',
     '--from-member --into=out',
     'latest --undo',
+    'latest --ticket=t',
     '--into out --undo',
     '--undo --accept',
     '--undo --ticket=t',
@@ -62,17 +63,6 @@ test('a superfluous flag causes one warning that names it', async () => {
     assert.equal(warnings.length, 1, line);
     assert.ok(warnings[0].startsWith(args.at(-1)?.split('=')[0]), line);
   }
-});
-
-test('the command lines that a released version or its manual prints are accepted', async () => {
-  for (const line of [
-    'snapshot.db --yes --ticket t',
-    'latest --yes --start --replace-healthy',
-    '--before=2026-12-22 --into out',
-    '--join cp-1 --yes --replace-healthy',
-    '--undo --yes --root /host',
-  ])
-    assert.ok(await read(...line.split(' ')), line);
 });
 
 test("a host gets the scheme and the port of this member's peer URL", () => {
