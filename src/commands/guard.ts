@@ -1,5 +1,5 @@
 import { defineCommand, RUN_FLAGS } from '../cli/command.ts';
-import { RUN_EXIT_CODES } from '../cli/help.ts';
+import { ETCD_EXIT_CODES, RUN_EXIT_CODES } from '../cli/help.ts';
 import { EXIT } from '../errors.ts';
 import { runGuard } from '../guard/loop.ts';
 
@@ -19,11 +19,10 @@ For all rules, see "The guard" in the manual's operations.md.`,
   flags: RUN_FLAGS,
   reportsErrorsOnStdout: true,
   exitCodes: {
-    ...RUN_EXIT_CODES,
+    ...ETCD_EXIT_CODES,
+    [EXIT.backupFailed]: RUN_EXIT_CODES[EXIT.backupFailed],
     [EXIT.ok]: 'a run succeeded, or none was started; etcd can still be nearly full',
     [EXIT.partial]: 'a run was incomplete, or NOSPACE remains and another run would not help',
-    // Released versions list this code, so the help says what happens instead.
-    [EXIT.locked]: 'not used: if another run holds the lock, the guard exits with 0',
   },
   parse: ({ readDuration }) => ({ everyMs: readDuration('every') }),
   run: ({ everyMs }, context) => runGuard(everyMs, context),
