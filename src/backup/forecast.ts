@@ -44,8 +44,6 @@ function toPastManifest({ usage, ...rest }: Manifest): PastManifest {
 /** How many backups a forecast is based on. */
 interface Basis {
   runs: number;
-  /** The same as `runs`, under the name that earlier versions used. */
-  nights: number;
 }
 
 /** When the quota will be reached. */
@@ -107,7 +105,7 @@ export function computeForecast(
   now: number,
 ): Forecast {
   const counted = selectSinceRestart(runs.filter(({ at }) => at <= now));
-  const basis: Basis = { runs: counted.length, nights: counted.length };
+  const basis: Basis = { runs: counted.length };
   const first = counted[0];
   const last = counted.at(-1);
   const unknown = (why: string): Forecast => ({ kind: 'unknown', why, ...basis });

@@ -44,19 +44,16 @@ ${STORE_HELP}`,
     if (typeof history === 'string') {
       note(history);
       noteCopyStore(context);
-      if (format === 'json') print(addOldName({ runs: [] }));
+      if (format === 'json') print({ runs: [] });
       if (format === 'html') print(renderEmptyPage(history));
       return EXIT.ok;
     }
     noteContext(history, note);
-    if (format === 'json') print(addOldName(history));
+    if (format === 'json') print(history);
     else print(format === 'html' ? renderPage(history, now) : formatHistoryTable(history, now, width));
     return EXIT.ok;
   },
 });
-
-/** Adds the runs under the name that programs know from earlier versions. */
-const addOldName = <T extends Pick<History, 'runs'>>(history: T) => ({ ...history, nights: history.runs });
 
 /** The maximum number of unusable manifests that are named on standard error. JSON names all. */
 const MAX_NOTED = 5;

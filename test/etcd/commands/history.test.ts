@@ -25,12 +25,11 @@ const hundred = stack.use(await createStore());
 await putFakeBackups(hundred.folder, fakeHundredNights(Date.now()));
 
 test('history reports the values of the manifests, oldest first', async () => {
-  const { store, cluster, runs, nights, forecast } = await runJson(['history'], backedUp.env);
+  const { store, cluster, runs, forecast } = await runJson(['history'], backedUp.env);
   assert.deepEqual(
     [store, cluster, pluck(runs, 'name'), forecast.kind],
     [backedUp.folder, 'prod', names, 'unknown'],
   );
-  assert.deepEqual(runs, nights, 'the name of earlier versions');
   const [first, second, last] = runs;
   assert.ok(last.revisionsSince > 0 && last.keys > first.keys);
   assert.equal(last.revisionsSince, last.revision - second.revision);
@@ -83,7 +82,7 @@ test('history draws only as many backups as fit on the terminal', async () => {
 test('history bases its forecast on the same runs, whatever --last is', async () => {
   const few = await runJson(['history', '--last', '3'], hundred.env);
   const many = await runJson(['history', '--last', '60'], hundred.env);
-  assert.deepEqual([few.runs.length, few.backups, few.forecast.nights], [3, 100, many.forecast.nights]);
+  assert.deepEqual([few.runs.length, few.backups, few.forecast.runs], [3, 100, many.forecast.runs]);
 });
 
 test('history reads at most 400 manifests', async () => {
@@ -117,7 +116,7 @@ test('history skips and names an unusable manifest, and fails only if all are un
 test('history reports an empty store in every format, and does not fail', async (t) => {
   await using store = await createStore();
   const { env, folder } = store;
-  assert.deepEqual(await runJson(['history'], env), { runs: [], nights: [] });
+  assert.deepEqual(await runJson(['history'], env), { runs: [] });
   const [empty, page] = [await run(['history'], env), await run(['history', '-o', 'html'], env)];
   await putFakeBackups(folder, []);
   await writeFile(join(folder, '20260305T021500Z-4711.db.zst'), 'without a manifest');

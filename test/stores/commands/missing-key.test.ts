@@ -57,7 +57,7 @@ test('list, usage and history need no key for an encrypted backup', async () => 
   const { stderr } = assertCommandEnded(await runCommand(['list'], STORE), 0);
   assertMentions(stderr, KEY_VARIABLE);
   assert.equal((await runJson(['usage', ENCRYPTED], STORE)).source, 'manifest');
-  assert.equal((await runJson(['history'], STORE)).nights.length, 3);
+  assert.equal((await runJson(['history'], STORE)).runs.length, 3);
 });
 
 test('verify ends with 4 for a damaged backup beside one without its key', async () => {

@@ -89,7 +89,7 @@ test('diff compares two backups of an earlier release', async () => {
 });
 
 test('history shows the runs of an earlier release', async () => {
-  const { nights, backups, leftOut } = await runJson(['history'], ENV);
-  assert.deepEqual(namesIn(nights), ALL.toReversed());
+  const { runs, backups, leftOut } = await runJson(['history'], ENV);
+  assert.deepEqual(namesIn(runs), ALL.toReversed());
   assert.deepEqual([backups, leftOut], [3, []]);
 });

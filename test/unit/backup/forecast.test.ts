@@ -32,7 +32,7 @@ const mapRuns = (change: (night: PastRun, index: number) => PastRun) => buildRun
 describe('a forecast', () => {
   test('a forecast reports the days until the quota, and the number of backups that it is based on', () => {
     const forecast = computeForecast(buildRuns(rising(10)), 390 * MIB, NOW);
-    assert.deepEqual(forecast, { kind: 'days', days: 20, bytesPerDay: 10 * MIB, runs: 10, nights: 10 });
+    assert.deepEqual(forecast, { kind: 'days', days: 20, bytesPerDay: 10 * MIB, runs: 10 });
   });
 
   test('a forecast is not affected by one outlier or by gaps', () => {
@@ -43,7 +43,7 @@ describe('a forecast', () => {
     const forecast = computeForecast(buildRuns(sizes), 390 * MIB, NOW);
     assert.ok(forecast.kind === 'days');
     assert.ok(Math.abs(forecast.days - 10) < 1, String(forecast.days));
-    assert.equal(forecast.nights, 18);
+    assert.equal(forecast.runs, 18);
   });
 
   test('a surge of two nights is a trend, but one jump and ordinary noise are not', () => {
@@ -131,7 +131,7 @@ describe('a forecast', () => {
     );
     const forecast = computeForecast(nights, 390 * MIB, NOW);
     assert.ok(forecast.kind === 'days');
-    assert.equal(forecast.nights, 17);
+    assert.equal(forecast.runs, 17);
     assert.ok(Math.abs(forecast.days - 10) < 1, String(forecast.days));
   });
 });

@@ -265,7 +265,7 @@ test('the report table has a row for each member, the details, and the outcome',
     steps: { defragment: done },
     backup,
     objects: { total: 154, byResource, resources: [], note: 'a note' },
-    forecast: { kind: 'days', days: 45.5, bytesPerDay: MIB, runs: 12, nights: 12 },
+    forecast: { kind: 'days', days: 45.5, bytesPerDay: MIB, runs: 12 },
   });
   const narrow = formatReportTable(report, 80);
   assert.ok(
