@@ -266,21 +266,18 @@ const locateStore = ({ env, mounts, subPaths }: ReleaseSettings): string | undef
 /**
  * Whether place.sh has recorded the directory that a container mounts as a subPath. Until then, the store counts as a PVC, as
  * one with a subPathExpr always does. The store may have moved since. A move can go unnoticed if the node has had no run
- * since, if it is that of the second store, or if the chart records no subPaths.
+ * since, or if it is that of the second store.
  */
 function isSubPathPlaced(
-  { mounts, subPaths }: ReleaseSettings,
+  { subPaths }: ReleaseSettings,
   path: string,
   releases: readonly ReleaseSettings[],
 ): boolean {
   const used = releases.find((one) => isLasting(resolveMount(one.mounts, path)));
-  if (!used?.isPlaced) return false;
-  if (subPaths)
-    return selectCurrent(releases).every(
-      (one) => one.isStaticPod || locateStore(one) === resolveMount(used.mounts, path),
-    );
-  // With an older chart, only the name of a provisioned PV shows a PVC.
-  return !used.env['NODE_BACKUP_DIR'] && !resolveMount(mounts, path)?.includes('/volume-subpaths/pvc-');
+  if (!used?.isPlaced || !subPaths) return false;
+  return selectCurrent(releases).every(
+    (one) => one.isStaticPod || locateStore(one) === resolveMount(used.mounts, path),
+  );
 }
 
 const toPath = (value: string): string =>

@@ -24,7 +24,7 @@ export interface ReleaseSettings {
   env: Record<string, string | undefined>;
   /** Maps a path in the pod to a path on the node. */
   mounts: Record<string, string>;
-  /** The same for a container's subPaths of a hostPath, whose source kubelet hides. Charts before 0.5.4 do not record them. */
+  /** The same for a container's subPaths of a hostPath, whose source kubelet hides. */
   subPaths?: Record<string, string>;
 }
 

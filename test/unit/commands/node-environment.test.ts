@@ -225,24 +225,26 @@ test('a volume that a pod has mounted at the moment is used for neither store', 
   assertMentions(notes, 'BACKUP_COPY_STORE');
 });
 
-test('a subPath of an older chart is readable only if place.sh has recorded its hostPath', async () => {
+test('a subPath of a hostPath is readable only if the chart and place.sh have recorded it', async () => {
   const subPath = '/var/lib/kubelet/pods/1234/volume-subpaths/data/etcd-upkeep/0';
-  const placeAt = (source: string, env = {}) => ({ [PLACED]: describePlaced(env, { '/backups': source }) });
-  const rows: [source: string, others: Record<string, string>, store?: string][] = [
-    [subPath, placeAt('/srv/data/etcd'), '/srv/data/etcd'],
-    [subPath, { ...TRIAL, ...STATIC_GUARD, ...placeAt('/srv/data/etcd') }, '/srv/data/etcd'],
-    [subPath, placeAt('/var/backups/etcd-upkeep'), '/var/backups/etcd-upkeep'],
-    [subPath, {}],
-    // The store has moved to a subPath of a PVC since.
-    [subPath.replace('data', 'pvc-1234'), placeAt('/srv/data/etcd')],
-    [subPath, runOn('/srv/old')],
-    [subPath, { ...TRIAL, ...STATIC_GUARD, [PLACED]: describePlaced() }],
-    [subPath, placeAt('/srv/old', { NODE_BACKUP_DIR: '/srv/old' })],
-    [PVC, placeAt('/srv/data/etcd')],
+  const placed = { [PLACED]: describePlaced({}, { '/backups': '/srv/data/etcd' }) };
+  const recorded = ['ETCD_UPKEEP_NODE_SUBPATHS={"/backups":"/srv/data/etcd"}'];
+  const rows: [source: string, variables: string[], others: Record<string, string>, store?: string][] = [
+    [subPath, recorded, placed, '/srv/data/etcd'],
+    [subPath, recorded, { ...TRIAL, ...STATIC_GUARD, ...placed }, '/srv/data/etcd'],
+    [subPath, recorded, {}],
+    [subPath, recorded, runOn('/srv/old')],
+    [subPath, recorded, { ...TRIAL, ...STATIC_GUARD, [PLACED]: describePlaced() }],
+    [subPath, [], placed],
+    // The store has moved to a PVC since, with or without a subPath.
+    [subPath.replace('data', 'pvc-1234'), ['ETCD_UPKEEP_NODE_SUBPATHS={}'], placed],
+    [PVC, [], placed],
   ];
-  for (const [index, [source, others, store]] of rows.entries())
+  for (const [index, [source, variables, others, store]] of rows.entries())
     for (const args of [['node'], GUARD]) {
-      const newest = postdate(describeContainer(1, [DIRECTORY_STORE], { '/backups': source }, args));
+      const newest = postdate(
+        describeContainer(1, [DIRECTORY_STORE, ...variables], { '/backups': source }, args),
+      );
       const { env } = await load({ ...others, 'state/run-z.json': newest });
       assert.equal(isStoreUnmounted(env) ? undefined : env['BACKUP_STORE'], store, `row ${index}`);
     }
