@@ -6,12 +6,11 @@ export interface BackupName {
   /** The backup's start time, to the second. */
   at: Date;
   revision: number;
-  /** `gzip` is known by name only: this version neither writes nor reads it. */
-  compression: Compression | 'gzip';
+  compression: Compression;
   encrypted: boolean;
 }
 
-const NAME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-(0|[1-9]\d*)\.db(\.zst|\.gz)?(\.age)?$/;
+const NAME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-(0|[1-9]\d*)\.db(\.zst)?(\.age)?$/;
 const MANIFEST_SUFFIX = '.json';
 const RELEASE_SUFFIX = '.released.json';
 const HOLD_SUFFIX = '.held.json';
@@ -42,7 +41,7 @@ export function parseBackupName(name: string): BackupName | undefined {
   const revision = Number(revisionText);
   // `Date` takes 30 February for 2 March, and 24:00 for the next day.
   if (at.getUTCDate() !== Number(day) || !Number.isSafeInteger(revision)) return undefined;
-  const compression = suffix === undefined ? 'none' : suffix === '.zst' ? 'zstd' : 'gzip';
+  const compression = suffix === undefined ? 'none' : 'zstd';
   return { at, revision, compression, encrypted: age !== undefined };
 }
 

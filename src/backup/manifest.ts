@@ -108,8 +108,7 @@ const FIELDS = object({
   stored: object(DIGEST),
   /** Missing in backups of earlier versions. */
   fingerprints: optional(FINGERPRINTS),
-  /** This version cannot read gzip, but it is a backup all the same. */
-  compression: oneOf(...COMPRESSIONS, 'gzip'),
+  compression: oneOf(...COMPRESSIONS),
   /**
    * The operator's public keys for which the file is encrypted; empty if it is not encrypted. The run's temporary key is
    * not listed, because it no longer exists.

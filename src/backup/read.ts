@@ -39,12 +39,6 @@ export async function readBackup(options: ReadOptions): Promise<Structure | unde
   const verifier = checkStructure ? createStructureVerifier(damagedDatabaseError) : undefined;
   const both: Sink = verifier ? (chunks) => sink(tapChunks(chunks, (chunk) => verifier.add(chunk))) : sink;
   const { compression } = manifest;
-  if (compression === 'gzip')
-    throw new Failure(
-      'backup',
-      'backup-damaged',
-      'it is compressed with gzip, which this version cannot read',
-    );
   const encoding = { compression, decrypt: await loadDecryption(manifest, identities) };
   const stored = tapChunks(store.read(manifest.name), (chunk) => onRead(chunk.length));
   const written = toWrittenDigests(manifest);

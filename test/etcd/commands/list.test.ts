@@ -59,13 +59,13 @@ test('list reports incomplete backups with the reason', async (t) => {
   await copyFile(join(folder, `${first}.json`), join(folder, '20260101T000000Z-2.db.json'));
   await copyFile(join(folder, first), join(folder, '20260101T000000Z-3.db.zst'));
   await copyFile(join(folder, `${first}.json`), join(folder, '20260101T000000Z-3.db.zst.json'));
-  await writeFile(join(folder, '20260101T000000Z-4.db.gz.age'), 'x');
-  await writeFile(join(folder, '20260101T000000Z-4.db.gz.age.json'), '{}');
+  await writeFile(join(folder, '20260101T000000Z-4.db.zst.age'), 'x');
+  await writeFile(join(folder, '20260101T000000Z-4.db.zst.age.json'), '{}');
   await truncate(join(folder, second), 1000);
   for (const name of ['notes.txt', '.hidden', 'snapshot.db', '20260230T000000Z-5.db'])
     await writeFile(join(folder, name), name);
   const { backups } = await runJson(['list'], store.env);
-  const odd = ['4.db.gz.age', '3.db.zst', '2.db', '1.db.zst'].map((end) => `20260101T000000Z-${end}`);
+  const odd = ['4.db.zst.age', '3.db.zst', '2.db', '1.db.zst'].map((end) => `20260101T000000Z-${end}`);
   assert.deepEqual(pluck(backups, 'name'), [second, first, ...odd]);
   assert.deepEqual(pluck(backups, 'complete'), [false, true, false, false, false, false]);
   t.assert.snapshot(mask(pluck(backups, 'problem').join('\n')));

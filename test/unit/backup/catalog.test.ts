@@ -39,17 +39,6 @@ test('backups are pairs of a data file and a manifest of this cluster', async ()
   assert.deepEqual([remnants, ignored], [[], []]);
 });
 
-test('the catalog lists a backup of a later version with an unknown compression and encryption', async () => {
-  await using place = await createEmptyStore();
-  const name = '20260301T021500Z-100.db.gz.age';
-  await putBackup(place.store, name, { compression: 'gzip', encryption: { recipients: ['age1x'] } });
-  const { backups } = await readBackups(place.store, CLUSTER);
-  assert.deepEqual(
-    backups.map(({ compression, encrypted }) => ({ compression, encrypted })),
-    [{ compression: 'gzip', encrypted: true }],
-  );
-});
-
 test('the catalog of an unused store is empty', async () => {
   await using scratch = await scratchFolder('catalog');
   const store = openFileStore({ directory: join(scratch.path, 'missing'), cluster: CLUSTER.name });
@@ -97,15 +86,13 @@ test('a backup name has the second in UTC, the revision and the compression', ()
   assert.equal(formatBackupName({ at, revision: 1, compression: 'none' }), '20260305T021507Z-1.db');
 });
 
-test('parseBackupName reads every name of the pattern, including those of later versions', () => {
+test('parseBackupName reads every name of the pattern', () => {
   const second = new Date('2026-03-05T02:15:07Z');
   const cases = [
     ['', 'none', false],
     ['.zst', 'zstd', false],
-    ['.gz', 'gzip', false],
     ['.age', 'none', true],
     ['.zst.age', 'zstd', true],
-    ['.gz.age', 'gzip', true],
   ] as const;
   for (const [suffix, compression, encrypted] of cases) {
     assert.deepEqual(parseBackupName(`20260305T021507Z-4711.db${suffix}`), {
@@ -128,6 +115,7 @@ test('parseBackupName reads what formatBackupName wrote', () => {
 });
 
 const NO_NAMES = {
+  'another compression': '20260305T021507Z-1.db.gz',
   'month 13': '20261305T021507Z-1.db',
   'day 0': '20260300T021507Z-1.db',
   '30 February': '20260230T021507Z-1.db',

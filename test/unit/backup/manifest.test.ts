@@ -127,14 +127,6 @@ test('names from Object.prototype are not manifest fields', () => {
   );
 });
 
-test('parseManifest accepts a compression that this version cannot read', () => {
-  const compression = 'gzip';
-  assert.deepEqual(parseManifest(withField('compression', compression)), {
-    ok: true,
-    value: buildManifest({ compression }),
-  });
-});
-
 test('a flag in a manifest is set whatever its value, and an invalid lineage is dropped', () => {
   for (const flag of ['rescue', 'uncompared', 'keepsHistory'])
     for (const value of [true, false, null])
