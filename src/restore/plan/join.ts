@@ -153,10 +153,12 @@ export function chooseCluster(
   const [best] = candidates.toSorted((a, b) => b.state.revision - a.state.revision);
   if (best === undefined) {
     const problem = skipped ?? clusters.find((one) => one.problem !== undefined)?.problem;
-    return (
-      `no restored etcd runs on ${formatMembers(listPeers(journal))} yet${problem ? ` (${problem})` : ''}. ` +
-      `Run etcd-upkeep restore${ticket ? ' --start' : ''} on one node`
-    );
+    // This node may not know the restored one, and a second restore would create a second cluster.
+    const advice = ticket
+      ? 'Run etcd-upkeep restore --start on the node that printed the ticket'
+      : 'If another node is already restored, stop this command, and name that node: etcd-upkeep restore --join HOST. ' +
+        'Only if no node is restored, run etcd-upkeep restore on one node';
+    return `no restored etcd runs on ${formatMembers(listPeers(journal))} yet${problem ? ` (${problem})` : ''}. ${advice}`;
   }
   // The first node clears inherited alarms after it has freed the space: an earlier learner would copy the full database.
   // If CORRUPT names another member, this one has the good data.

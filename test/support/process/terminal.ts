@@ -34,6 +34,8 @@ export function openTerminal(command: readonly string[], env: NodeJS.ProcessEnv)
       await expect(prompt);
       child.stdin.write(`${text}\n`);
     },
+    /** Presses Ctrl-C. */
+    interrupt: (): void => void child.stdin.write('\x03'),
     /** @returns all output */
     async expectExit(code: number): Promise<string> {
       await Promise.race([closed, sleep(TERMINAL_MS, undefined, { ref: false })]);
