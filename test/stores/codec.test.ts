@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { getEventListeners } from 'node:events';
 import { describe, test } from 'node:test';
 import { setImmediate as setImmediately, setTimeout as wait } from 'node:timers/promises';
 import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
@@ -290,10 +291,10 @@ for (const [name, codec, form] of CODECS) {
       assert.deepEqual([writes, written], [1, 1]);
     });
 
-    test(`${name} ignores an abort after it has finished`, async () => {
+    test(`${name} leaves no listener on the signal after it has finished`, async () => {
       const end = new AbortController();
       await codec(toStream(...chunks), form, drain, end.signal);
-      end.abort(new Error('ended'));
+      assert.deepEqual(getEventListeners(end.signal, 'abort'), []);
     });
   });
 }

@@ -162,6 +162,8 @@ async function* borrow(all: Buffer, size: number): AsyncGenerator<BorrowedChunk,
   }
 }
 
+const countThreads = (): number => Object(process.report.getReport()).workers.length;
+
 for (const [where, inThread] of [
   ['here', false],
   ['in a thread', true],
@@ -176,9 +178,15 @@ for (const [where, inThread] of [
     });
   }
 
-  test(`a digest that is computed ${where} can be abandoned`, async () => {
-    await using digest = await createDigest(2 ** 30, inThread);
-    for await (const _ of digest.tap(borrow(bytes, MIB))) break;
+  test(`a digest that is computed ${where} leaves no thread and no open source if it is abandoned`, async () => {
+    const source = borrow(bytes, MIB);
+    {
+      await using digest = await createDigest(2 ** 30, inThread);
+      for await (const _ of digest.tap(source)) break;
+      await digest.end(); // the thread has started when it responds
+      assert.equal(countThreads(), inThread ? 1 : 0);
+    }
+    assert.deepEqual([countThreads(), (await source.next()).done], [0, true]);
   });
 }
 
