@@ -5,6 +5,7 @@ import type { EtcdSettings } from '../etcd/client/connection.ts';
 import { ASSUMED_QUOTA, listMemberAlarms, type MemberTarget, readQuota } from '../etcd/client/status.ts';
 import { classifyAddresses, findIpv6Fallback } from '../etcd/cluster/addresses.ts';
 import { isUnanswered, keepDialing } from '../etcd/cluster/first-contact.ts';
+import { searchEndpoints } from '../etcd/cluster/member-search.ts';
 import {
   accessDeniedError,
   AUTH_DISABLED_WARNING,
@@ -72,29 +73,30 @@ export async function probeCluster(
   const probes = new Map([[first.status.memberId, first]]);
   const isMissing = ({ id }: ListedMember): boolean => !probes.has(id);
   const results = new Map<string, MemberProbe | EtcdError>([[seen.endpoint, first]]);
-  const probe = async (endpoint: string): Promise<MemberProbe | undefined> => {
+  const probe = async (endpoint: string): Promise<MemberProbe | EtcdError> => {
     const known = results.get(endpoint);
     const target = { endpoint, settings, signal };
     const found =
       known ?? (await withSession(target, (one) => probeMember(one, quotaBytes)).catch(toEtcdError));
     results.set(endpoint, found);
-    return 'status' in found && found.status.clusterId === first.status.clusterId ? found : undefined;
+    return found;
   };
   const probeMissing = async (): Promise<void> => {
     for (const [endpoint, result] of results) if (isUnanswered(result)) results.delete(endpoint);
-    // Configured endpoints first: an advertised address can lead to another etcd with the same IDs.
-    const configured = list.some(isMissing) ? settings.endpoints : [];
-    for (const found of await mapConcurrently(configured, CONCURRENCY, probe))
-      if (found && list.some((member) => member.id === found.status.memberId && isMissing(member)))
-        probes.set(found.status.memberId, found);
-    const advertised = settings.discoverMembers ? list.filter(isMissing) : [];
-    await mapConcurrently(advertised, CONCURRENCY, async (member) => {
-      for (const endpoint of classifyAddresses(member, settings.endpoints).endpoints) {
-        const found = await probe(endpoint);
-        if (found?.status.memberId !== member.id) continue;
-        probes.set(member.id, found);
-        return;
-      }
+    const missing = list.filter(isMissing);
+    if (missing.length > 0) await mapConcurrently(settings.endpoints, CONCURRENCY, probe);
+    await mapConcurrently(missing, CONCURRENCY, async (member) => {
+      const identity = { clusterId: first.status.clusterId, memberId: member.id };
+      const advertised = settings.discoverMembers
+        ? classifyAddresses(member, settings.endpoints).endpoints
+        : [];
+      // Configured endpoints first: an advertised address can lead to another etcd with the same IDs.
+      const found = await searchEndpoints<MemberProbe>(
+        identity,
+        [...settings.endpoints, ...advertised],
+        probe,
+      );
+      if (!Array.isArray(found)) probes.set(member.id, found);
     });
   };
   await keepDialing(

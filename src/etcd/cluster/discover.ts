@@ -23,6 +23,7 @@ import {
   type Responders,
 } from './dialer.ts';
 import { isUnanswered, keepDialing } from './first-contact.ts';
+import { type Miss, searchEndpoints, selectResponses } from './member-search.ts';
 import { findOtherMembers } from './other-members.ts';
 import { findSuccession, listUnjoined } from './succession.ts';
 
@@ -240,9 +241,8 @@ const NOT_STARTED = withCode(
  * single-member clusters with default flags share them. Only a load balancer in front of several members is bypassed.
  */
 async function findMember(member: ListedMember, search: SearchContext): Promise<Finding> {
-  const given = [...search.given.values()]
-    .filter(isResponder)
-    .filter(({ status }) => status.memberId === member.id && status.clusterId === search.id);
+  const identity = toIdentity(search, member);
+  const given = selectResponses<Responder>(identity, search.given.values());
   const [asGiven] = given;
   if (!search.settings.discoverMembers) return { found: asGiven ?? NOT_CONFIGURED };
   if (member.name === '' && member.clientUrls.length === 0 && asGiven === undefined)
@@ -259,18 +259,20 @@ async function findMember(member: ListedMember, search: SearchContext): Promise<
   }
   const found = await keepDialing(
     search.dialer,
-    (isRetry) => findAdvertised(member, endpoints, search, isRetry),
-    (result) => Array.isArray(result) && result.some(({ mayRespond }) => mayRespond),
+    (isRetry) =>
+      searchEndpoints<Responder>(identity, endpoints, (one) => search.dialer.dialAdvertised(one, isRetry)),
+    (misses) => Array.isArray(misses) && misses.some(({ result }) => isUnanswered(result)),
   );
   if (!Array.isArray(found)) return { found };
   if (asGiven !== undefined) return useGiven(asGiven);
+  const problems = found.map((miss) => explainMiss(identity, miss));
   const reasons = [
-    ...listMessages(found),
+    ...listMessages(problems),
     ...(plain.length > 0 ? [explainPlainText(plain)] : []),
     ...refused,
   ];
   const why = reasons.length > 0 ? truncateReason(reasons.join('; ')) : 'it advertises no client URL';
-  return { found: withCode(found[0]?.code ?? 'member-address-unusable', why) };
+  return { found: withCode(problems[0]?.code ?? 'member-address-unusable', why) };
 }
 
 const MAX_REASON_CHARS = 800;
@@ -282,41 +284,19 @@ const truncateReason = (text: string): string =>
 const ONLY_LOOPBACK =
   ' (it advertises a loopback address, as on k0s. If it also listens on another address, add that to ETCDCTL_ENDPOINTS)';
 
-/** Why an advertised endpoint is not used. */
-interface Rejection extends Diagnostic {
-  /** Whether a later attempt may get a response. */
-  mayRespond?: boolean;
-}
-
-/** The first endpoint that leads to the member, or the reason for each that does not. */
-async function findAdvertised(
-  { id }: ListedMember,
-  endpoints: readonly string[],
-  { id: clusterId, dialer }: SearchContext,
-  isRetry: boolean,
-): Promise<Responder | Rejection[]> {
-  const reasons: Rejection[] = [];
-  for (const endpoint of endpoints) {
-    const responder = await dialer.dialAdvertised(endpoint, isRetry);
-    if (!isResponder(responder)) {
-      const advice = adviseOnAdvertisedName(responder);
-      const code = advice === '' ? responder.errorCode : 'member-address-unusable';
-      const message = `${endpoint}: ${responder.message}${advice}`;
-      reasons.push({ code, message, mayRespond: isUnanswered(responder) });
-      continue;
-    }
-    const expected = { clusterId, memberId: id };
-    const other = describeIdentityMismatch(expected, responder.status);
-    if (other === undefined) return responder;
-    const isLocal = responder.status.clusterId === clusterId && isLoopback(endpoint);
-    reasons.push(
-      withCode(
-        toMismatchCode(expected, responder.status),
-        `${endpoint}: ${other} responds there${isLocal ? ONLY_LOOPBACK : ''}`,
-      ),
-    );
+/** Says why an advertised endpoint is not used. */
+function explainMiss(expected: Identity, { endpoint, result }: Miss<Responder>): Diagnostic {
+  if (!isResponder(result)) {
+    const advice = adviseOnAdvertisedName(result);
+    const code = advice === '' ? result.errorCode : 'member-address-unusable';
+    return withCode(code, `${endpoint}: ${result.message}${advice}`);
   }
-  return reasons;
+  const other = describeIdentityMismatch(expected, result.status);
+  const isLocal = result.status.clusterId === expected.clusterId && isLoopback(endpoint);
+  return withCode(
+    toMismatchCode(expected, result.status),
+    `${endpoint}: ${other} responds there${isLocal ? ONLY_LOOPBACK : ''}`,
+  );
 }
 
 /** The problem with addresses in plain text, and what to do. */
