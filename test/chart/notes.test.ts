@@ -88,7 +88,7 @@ test('the notes have exactly the warnings that apply to the values', async (t) =
     for (const [index, name] of names.entries()) assertMentions(warnings[index], name);
     differences.push(
       [
-        JSON.stringify(values),
+        JSON.stringify(values).replace(packageJson.version, 'VERSION'),
         ...listMissing(standard, notes, '-'),
         ...listMissing(notes, standard, '+'),
       ].join('\n'),
