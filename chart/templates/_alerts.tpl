@@ -306,7 +306,7 @@ max by (cluster) ({{ $timestamp }}{{ .selector }})
 
 {{/*
 The exit code of the newest run of each cluster, with its error code as the label `code`. The label is missing if the run has no
-error code, as with an older image. The join uses all labels of a node, so several nodes cannot cause many-to-many matching.
+error code. The join uses all labels of a node, so several nodes cannot cause many-to-many matching.
 Arguments: prefix, selector.
 */}}
 {{- define "etcd-upkeep.lastExitCode" -}}

@@ -19,7 +19,8 @@ import { openSnapshotFile } from './source.ts';
 import { storeSnapshot } from './store-snapshot.ts';
 import type { Target } from './target.ts';
 
-// The phases of --from-member: etcd applies its WAL on a copy, and the result becomes a backup.
+// The phases of --from-member: etcd applies its WAL on a copy, and the result becomes a backup. The copy's WAL has a new
+// cluster ID, commits every entry, and removes the other members. The copy has no Raft snapshot that is newer than its database.
 
 export function unrecoverableError({ node, data }: Target, problem: string, advice: string): Failure {
   const directory = node.toHostPath(join(data, DATA));

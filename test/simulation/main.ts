@@ -4,6 +4,9 @@ import { simulate } from './history.ts';
 import { FIXED_SEEDS, isAccepted, KNOWN_VIOLATIONS, listSeeds } from './known.ts';
 import { LIMITS, RULES } from './rules.ts';
 
+// Runs holds and retention through months of random events and ignored false alarms, and judges them by the objects that an operator
+// would miss. A failure that a documented limit explains is tolerated, as often as rules.ts allows.
+//
 // npm run test:simulation runs the fixed seeds. With --histories N, it runs N seeds from TEST_SEED on instead.
 // With --histories 1, it prints the events of that history.
 

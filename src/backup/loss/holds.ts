@@ -5,7 +5,7 @@ import { type CatalogEntry, hasLossHold, toDismissalName, toHoldName, toReleaseN
 import type { LossDecision } from './decide.ts';
 import type { HoldFacts } from './formats.ts';
 
-// Writes the result of `decideLosses` into a store, so that it also binds a process that knows less, or an earlier version.
+// Writes the result of `decideLosses` into a store, so that it also binds a process that knows less.
 
 /**
  * Creates a store's missing holds, and ends its surplus ones. A BACKUP_HOLD stays.

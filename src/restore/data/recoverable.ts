@@ -29,6 +29,7 @@ import { DATA } from './swap.ts';
 import { type RaftSnapshot, scanWal, type Wal, type WalScan } from './wal.ts';
 
 // Checks a member's files as etcd does at its start (server/etcdserver/bootstrap.go), and finds what can be recovered.
+// test/etcd/restore/damages.long.test.ts compares this check with real etcd.
 
 /** @param isHealthy skips the structure check, because etcd changes the file meanwhile */
 export async function findRecoverableData(

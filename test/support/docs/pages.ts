@@ -41,7 +41,6 @@ export function listAnchors(text: string): Set<string> {
     for (let count = 1; anchors.has(unique); count += 1) unique = `${anchor}-${count}`;
     anchors.add(unique);
   }
-  for (const [, id = ''] of text.matchAll(/<a id="([^"]+)">/g)) anchors.add(id);
   return anchors;
 }
 
@@ -70,6 +69,8 @@ export function checkLink(link: string, from: string): string | undefined {
 
 function checkRepositoryLink(rest: string): string | undefined {
   if (rest === '' || rest === '#readme' || GITHUB_PAGES.includes(rest)) return undefined;
+  // The files of a commit do not change.
+  if (/^\/blob\/[0-9a-f]{8}\//.test(rest)) return undefined;
   const [, path, anchor] = /^\/blob\/main\/([^#]+)(?:#(.*))?$/.exec(rest) ?? [];
   return path === undefined ? `GitHub has no page ${rest} that is known here` : checkTarget(path, anchor);
 }

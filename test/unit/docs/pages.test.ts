@@ -9,7 +9,6 @@ import { OWN_VARIABLES } from '../../../src/config/variables.ts';
 import { type EndSignal, toExitCode, Failure, type FailureKind, Interrupted } from '../../../src/errors.ts';
 import { formatCodesPage } from '../../../build/code-docs.ts';
 import packageJson from '../../../package.json' with { type: 'json' };
-import { RELEASES, readContract } from '../../support/contract/contract.ts';
 import {
   EXAMPLES,
   PAGES,
@@ -201,12 +200,6 @@ test('every link on every page has a target', () => {
   );
 });
 
-test('every link to a heading of the released manual still has a target', () => {
-  const links = sortUnique(RELEASES.flatMap((commit) => readContract(commit).anchors));
-  assert.ok(links.length > 0);
-  assert.deepEqual(findProblems('README.md', links), []);
-});
-
 test('every URL of this repository has a target, in any file', () => {
   const files = [...PAGES, ...REFERRING_FILES];
   const links = files.map((file) => [file, listRepositoryLinks(read(file))] as const);
@@ -237,7 +230,7 @@ test('the notes of the chart lead to the runbook, and the alerts to their sectio
 });
 
 test('every page can be reached from the README', () => {
-  const found = new Set(['README.md', 'docs/README.md']); // old charts link to the second
+  const found = new Set(['README.md']);
   // A set also visits what is added meanwhile.
   for (const page of found) for (const linked of listLinkedPages(page)) found.add(linked);
   assert.deepEqual(
