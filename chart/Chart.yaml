@@ -29,8 +29,6 @@ annotations:
       description: The guard kept defragmenting a busy etcd whose file had a steady size.
     - kind: fixed
       description: The chat said `a run would not help` although a run would, for example with a single member.
-    - kind: fixed
-      description: The manual's steps for a nearly full etcd advised a deletion too early, and promised too much of the guard and of a defragmentation.
   artifacthub.io/images: |
     - name: etcd-upkeep
       image: localhost/etcd-upkeep/etcd-upkeep:0.5.16
