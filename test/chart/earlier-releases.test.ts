@@ -10,6 +10,7 @@ import {
   getPod,
   pickHelm,
 } from '../support/kubernetes/chart.ts';
+import { readContract } from '../support/contract/contract.ts';
 import { findDroppedValues } from '../support/kubernetes/notes.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { runProgram } from '../support/process/run-program.ts';
@@ -27,7 +28,7 @@ import {
 /** Upgrades from earlier charts, on a real API server. */
 
 const EARLIER = join(REPOSITORY, 'test/chart/earlier');
-const LAST_RELEASE = '8238ff69';
+const LAST_RELEASE = readContract().commit;
 /** A release of 45 characters. */
 const NAME = 'etcd-backup-of-the-third-cluster-in-frankfurt';
 const PERSISTENCE = '--set=backup.persistence.enabled=true';

@@ -3,31 +3,15 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { observeCommands } from '../support/contract/commands.ts';
-import { assertStillOffered, locateRelease, RELEASES, readContract } from '../support/contract/contract.ts';
+import { assertStillOffered, locateRelease, readContract } from '../support/contract/contract.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { runJson } from '../support/process/run-command.ts';
 import { getJobScript } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 
-/** Renamed, as the upgrade notes of 0.2.0 say: log stores refuse a field that is a string here and an object in the report. */
-const RENAMED = new Set([
-  'log "backup written, reading it back": .backup is string',
-  'log "plan": .backup is string',
-]);
-
-/** A ticket is opaque to scripts. Only the first node reads a snapshot now, so there is no hash to compare. */
-const UNUSED = new Set(['journal: .ticket.sha256 is string', 'ticket: .sha256 is string']);
-
-test('commands have the released exit codes, JSON fields, log messages, metrics and stored files', async (t) => {
+test('commands have the released exit codes, JSON fields, log messages, metrics and stored files', async () => {
   await using directory = await scratchFolder('contract');
-  const facts = await observeCommands(getJobScript(), directory.path);
-  for (const commit of RELEASES)
-    await t.test(commit, () =>
-      assertStillOffered(
-        readContract(commit).commands.filter((fact) => !RENAMED.has(fact) && !UNUSED.has(fact)),
-        facts,
-      ),
-    );
+  assertStillOffered(readContract().commands, await observeCommands(getJobScript(), directory.path));
 });
 
 test('the pause record of 7d4d01f7 still predicts a pause', async () => {

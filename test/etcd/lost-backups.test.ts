@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
-import { readdir, rm } from 'node:fs/promises';
+import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { Finding } from '../../src/check/finding.ts';
+import { locateRelease } from '../support/contract/contract.ts';
 import { setAlarm } from '../support/etcd/alarm.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { getJobScript, runJob } from '../support/process/run-job.ts';
@@ -161,6 +162,17 @@ test('an emptied PVC has one warning, also on a node that has had no run', async
   for (const more of [{ DRY_RUN: 'true' }, { DRY_RUN: 'false' }])
     assert.equal((await run({ ...env, ...more })).warnings.length, 1);
   assert.deepEqual((await run(env)).warnings, []);
+});
+
+test('the record of a store by 0.6.0 still shows that its volume was emptied', async () => {
+  const key = 'etcd-upkeep/stores/prod';
+  const records = JSON.parse(await readFile(join(locateRelease('0.6.0'), 'store-record.json'), 'utf8'));
+  const env = { CLUSTER_NAME: 'prod', KUBERNETES_SERVICE_HOST: '127.0.0.1', NODE_BACKUP_DIR: '' };
+  const countWarnings = async () =>
+    listStoreWarnings(await runWithMounts('mount -t tmpfs none /var/backups', env, 'run')).length;
+  assert.equal(await countWarnings(), 0);
+  await cluster.etcdctl('put', key, JSON.stringify(records[key]));
+  assert.equal(await countWarnings(), 1);
 });
 
 test("a move from the nodes' disks to a PVC has no warning", async () => {

@@ -120,7 +120,7 @@ test('nothing is tagged, signed or published before the tests and the scan of ea
 test('under another owner, everything refers to that owner, except the records of earlier releases', async () => {
   await using copy = await scratchFolder('owner');
   const published = ['Dockerfile', 'chart', 'krew', 'bin', 'src', 'docs', '.github', 'SECURITY.md'];
-  const recorded = 'test/support/released/0d8bcce/contract.txt';
+  const recorded = 'test/support/released/contract.json';
   for (const name of [...published, recorded, 'build/set-owner.sh'])
     await cp(join(REPOSITORY, name), join(copy.path, name), { recursive: true });
   await runProgram(join(copy.path, 'build/set-owner.sh'), ['ghcr.io/acme', 'Acme/upkeep']);

@@ -2,10 +2,11 @@ import assert from 'node:assert/strict';
 import { globSync } from 'node:fs';
 import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, test } from 'node:test';
+import { test } from 'node:test';
 import { parse } from 'yaml';
 import { COMPARISON, parseNodeRecord } from '../../src/backup/loss/formats.ts';
 import { readStoreKnowledge } from '../../src/backup/loss/gather.ts';
+import { parseManifest } from '../../src/backup/manifest.ts';
 import { COMMANDS } from '../../src/cli.ts';
 import { loadCommands } from '../../src/cli/command.ts';
 import { formatHelp, formatOverview } from '../../src/cli/help.ts';
@@ -18,21 +19,19 @@ import { RELEASED_IDENTITY } from '../support/backups/released-store.ts';
 import { CHART } from '../support/kubernetes/chart.ts';
 import {
   assertStillOffered,
-  formatContract,
   listCommands,
   listKeys,
   listReleasesWith,
   locateRelease,
   parseHelp,
   RELEASED,
-  RELEASES,
   readContract,
 } from '../support/contract/contract.ts';
 import { isCovered } from '../support/contract/samples.ts';
 import { runJson } from '../support/process/run-command.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 
-// The part of the releases' contracts that needs no server. test/etcd and test/chart have the rest.
+// The part of the contract and the stored samples that needs no server. test/etcd and test/chart have the rest.
 
 const values: object = parse(await readFile(join(CHART, 'values.yaml'), 'utf8'));
 const commands = await loadCommands(COMMANDS);
@@ -41,21 +40,18 @@ const help = listCommands(formatOverview(commands)).flatMap((name) => {
   return command === undefined ? [] : parseHelp(name, formatHelp(name, command));
 });
 
-for (const commit of RELEASES) {
-  const contract = readContract(commit);
-  describe(`the contract of ${commit}`, () => {
-    test(`the variables of ${commit} are still known`, () => {
-      const known = contract.variables.filter((name) => isKnown(name) || isForCopy(name));
-      assertStillOffered(contract.variables, known);
-    });
+const contract = readContract();
 
-    test(`the commands, flags, formats and exit codes of ${commit} are still in the help`, () =>
-      assertStillOffered(contract.help, help));
+test('the released variables are still known', () => {
+  const known = contract.variables.filter((name) => isKnown(name) || isForCopy(name));
+  assertStillOffered(contract.variables, known);
+});
 
-    test(`the chart values of ${commit} still exist, including those of each alert`, () =>
-      assertStillOffered(listKeys(contract.values), listKeys(values)));
-  });
-}
+test('the released commands, flags, formats and exit codes are still in the help', () =>
+  assertStillOffered(contract.help, help));
+
+test('the released chart values still exist, including those of each alert', () =>
+  assertStillOffered(contract.values, listKeys(values)));
 
 test('a contract would record every command', () =>
   assert.deepEqual(listCommands(formatOverview(commands)), Object.keys(COMMANDS)));
@@ -63,28 +59,6 @@ test('a contract would record every command', () =>
 test('a fact that is missing fails the contract, and a new one does not', () => {
   assert.throws(() => assertStillOffered(['list --output json', 'list'], ['list']), /list --output json$/);
   assertStillOffered(['list'], ['list', 'list --output wide']);
-});
-
-test('a recorded contract has only its difference from the previous one', () => {
-  const contract = readContract('5b24b2d');
-  const next = {
-    ...contract,
-    help: [...contract.help, 'new'],
-    values: { ...contract.values, suspend: null },
-  };
-  assert.equal(
-    formatContract(next, '5b24b2d'),
-    'after 5b24b2d\n- values ["suspend",false]\n+ help new\n+ values ["suspend",null]\n',
-  );
-});
-
-test('each release has its own defaults, even if a later one changed them', () => {
-  for (const [commit, moveLeader] of [
-    ['0d8bcce', true],
-    ['5b24b2d', true],
-    ['3c8ba5e2', ''],
-  ] as const)
-    assert.partialDeepStrictEqual(readContract(commit).values, { defrag: { moveLeader } });
 });
 
 test('a sample of stored data is covered unless it adds a field, a kind of file or a format', async () => {
@@ -190,6 +164,23 @@ test('the counts of applications in a manifest of 112961fe still open', async ()
     (await runJson(['usage', 'latest'], { BACKUP_STORE: store })).applications,
     usage.applications,
   );
+});
+
+test('deletedBytes in a manifest of 0.6.0 still opens', async () => {
+  const [file = ''] = globSync(join(locateRelease('0.6.0'), 'deleted/prod/*.json'));
+  const text = await readFile(file, 'utf8');
+  const { deletedBytes } = JSON.parse(text).usage;
+  assert.ok(deletedBytes > 0);
+  assert.partialDeepStrictEqual(parseManifest(text), { value: { usage: { deletedBytes } } });
+});
+
+test('every field of every released manifest still opens, including the clocks of 8238ff69', async () => {
+  const files = globSync(join(RELEASED, '**/prod/*.{db,zst,age}.json'));
+  assert.ok(files.some((file) => file.includes('8238ff69/clocks/')));
+  for (const file of files) {
+    const text = await readFile(file, 'utf8');
+    assert.deepEqual(parseManifest(text), { ok: true, value: JSON.parse(text) }, file);
+  }
 });
 
 test("fall, keptUntil and isCompactionDue of 4d324805 still open, in a store and in a node's record", async (t) => {

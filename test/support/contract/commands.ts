@@ -15,7 +15,7 @@ import { startTcpProxy } from '../proxies/tcp-proxy.ts';
 import { etcdutl } from '../tools/tools.ts';
 import { MIB } from '../util/units.ts';
 import { waitForNextSecond, waitUntil } from '../util/wait.ts';
-import { listCommands, listFields } from './contract.ts';
+import { listFields } from './contract.ts';
 import { Observer } from './observer.ts';
 
 const AS_JSON = ['-o', 'json'];
@@ -25,8 +25,6 @@ interface Testbed {
   cluster: Cluster;
   directory: string;
   env: Record<string, string>;
-  /** The commands that this version has. */
-  commands: readonly string[];
 }
 
 /**
@@ -44,14 +42,14 @@ export async function observeCommands(script: string, directory: string): Promis
     BACKUP_STORE: `file://${directory}/store`,
     COMPACTION_RETENTION: '2',
     DEFRAG_WAIT: '0s',
-    DEFRAG_MOVE_LEADER: 'true', // the default of the releases
+    DEFRAG_MOVE_LEADER: 'true',
     DEFRAG_MIN_DB_SIZE: '0',
     DEFRAG_MIN_FRAGMENTATION: '0',
     METRICS_PUSHGATEWAY_URL: gateway.url,
     METRICS_TEXTFILE: join(directory, 'metrics.prom'),
   };
-  const commands = listCommands((await observer.run('help', ['help'], {})).stdout);
-  const testbed = { observer, cluster, directory, env, commands };
+  await observer.run('help', ['help'], {});
+  const testbed = { observer, cluster, directory, env };
   const stages = [
     observeBackups,
     observeDrill,
@@ -117,8 +115,7 @@ async function observeDrill({ observer, directory, env }: Testbed): Promise<void
 }
 
 async function observeHolds(testbed: Testbed): Promise<void> {
-  const { observer, directory, env, commands } = testbed;
-  if (!commands.includes('release')) return;
+  const { observer, directory, env } = testbed;
   const copy = { BACKUP_COPY_STORE: `file://${directory}/copy` };
   const released = await backUp(testbed, 'held run with a copy', {
     ...copy,
@@ -132,8 +129,7 @@ async function observeHolds(testbed: Testbed): Promise<void> {
 }
 
 async function observeFilesAndFleet(testbed: Testbed): Promise<void> {
-  const { observer, directory, env, commands } = testbed;
-  if (!commands.includes('fleet')) return;
+  const { observer, directory, env } = testbed;
   const file = join(directory, 'ca.crt');
   await writeFile(file, 'a certificate\n');
   await backUp(testbed, 'run with files', { BACKUP_FILES: file, BACKUP_AGE_RECIPIENTS: RELEASED_RECIPIENT });
@@ -143,8 +139,7 @@ async function observeFilesAndFleet(testbed: Testbed): Promise<void> {
   await observer.run('fleet with a missing cluster', ['fleet', '--expect', 'other', ...AS_JSON], env);
 }
 
-async function observeRestore({ observer, directory, commands }: Testbed): Promise<void> {
-  if (!commands.includes('restore')) return;
+async function observeRestore({ observer, directory }: Testbed): Promise<void> {
   await using bin = await scratchFolder('bin');
   await symlink(await etcdutl(), join(bin.path, 'etcdutl'));
   const env = { PATH: `${bin.path}:${process.env.PATH}` };
@@ -258,22 +253,20 @@ async function observeFailures({ observer, cluster, directory, env }: Testbed): 
 const grantLease = async (cluster: Cluster): Promise<string | undefined> =>
   (await cluster.etcdctl('lease', 'grant', '600')).split(' ')[1];
 
-async function observeFullCluster({ observer, cluster, directory, env, commands }: Testbed): Promise<void> {
+async function observeFullCluster({ observer, cluster, directory, env }: Testbed): Promise<void> {
   const large = { ...env, BACKUP_STORE: `file://${directory}/large` };
   const events = { prefix: '/registry/events/shop/', valueBytes: 16_384 };
-  if (commands.includes('guard')) {
-    await observer.run('quiet guard', ['guard'], env);
-    const [{ memberId } = { memberId: '' }] = await cluster.status();
-    const alarm = { action: 'ACTIVATE', alarm: 'NOSPACE', memberID: BigInt(`0x${memberId}`).toString() };
-    await callGateway(cluster.member(0).clientUrl, cluster.access, 'maintenance/alarm', { body: alarm });
-    // The guard of the member with the lowest ID starts at once.
-    const [first] = cluster.members.toSorted((a, b) => Number(BigInt(`0x${a.id}`) - BigInt(`0x${b.id}`)));
-    await observer.run('rescue', ['guard'], { ...env, ETCDCTL_ENDPOINTS: String(first?.clientUrl) });
-    await observer.run('run before the flood', ['run'], large);
-    await fill(cluster, { ...events, keys: 400 });
-    await observer.run('guard with live data', ['guard'], { ...large, GUARD_QUOTA_USAGE: '0.3' });
-    observer.addMetrics('textfile', await readFile(String(env['METRICS_TEXTFILE']), 'utf8'));
-  }
+  await observer.run('quiet guard', ['guard'], env);
+  const [{ memberId } = { memberId: '' }] = await cluster.status();
+  const alarm = { action: 'ACTIVATE', alarm: 'NOSPACE', memberID: BigInt(`0x${memberId}`).toString() };
+  await callGateway(cluster.member(0).clientUrl, cluster.access, 'maintenance/alarm', { body: alarm });
+  // The guard of the member with the lowest ID starts at once.
+  const [first] = cluster.members.toSorted((a, b) => Number(BigInt(`0x${a.id}`) - BigInt(`0x${b.id}`)));
+  await observer.run('rescue', ['guard'], { ...env, ETCDCTL_ENDPOINTS: String(first?.clientUrl) });
+  await observer.run('run before the flood', ['run'], large);
+  await fill(cluster, { ...events, keys: 400 });
+  await observer.run('guard with live data', ['guard'], { ...large, GUARD_QUOTA_USAGE: '0.3' });
+  observer.addMetrics('textfile', await readFile(String(env['METRICS_TEXTFILE']), 'utf8'));
   await cluster.followers().then(([follower]) => follower?.kill());
   await observer.run('status with a member down', ['status', ...AS_JSON], large);
   await observer.run('run with a member down', ['run'], large);

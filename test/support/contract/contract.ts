@@ -12,11 +12,9 @@ export function listReleasesWith(name: string): string[] {
   return commits.toSorted();
 }
 
-/** The released commits, in alphabetical order. `record.ts` writes a contract for each. */
-export const RELEASES = listReleasesWith('contract.txt');
-
-/** What a release offers. Each entry of a list is one fact, such as `list -o json: backups[].name is string`. */
+/** What the last release offers. Each entry of a list is one fact, such as `list -o json: backups[].name is string`. */
 export interface Contract {
+  commit: string;
   variables: string[];
   /** Commands, flags, formats and exit codes in the help. */
   help: string[];
@@ -26,81 +24,20 @@ export interface Contract {
   kubernetes: string[];
   /** Objects, alerts and variables that the chart renders. */
   chart: string[];
-  /** The headings of the manual, as `PAGE#ANCHOR`. Empty before 0.4.0. */
-  anchors: string[];
-  /** The chart's defaults. */
-  values: object;
+  /** The paths of the chart's values. */
+  values: string[];
   /** The values files that came with the chart, by name. */
   valuesFiles: Record<string, object>;
 }
 
 export const locateRelease = (commit: string): string => join(RELEASED, commit);
 
-export function readContract(commit: string): Contract {
-  const lines = [...readLines(commit)].toSorted();
-  const select = (field: keyof Contract): string[] =>
-    lines.filter((line) => line.startsWith(`${field} `)).map((line) => line.slice(field.length + 1));
-  return {
-    variables: select('variables'),
-    help: select('help'),
-    commands: select('commands'),
-    kubernetes: select('kubernetes'),
-    chart: select('chart'),
-    anchors: select('anchors'),
-    values: unflatten(select('values')),
-    valuesFiles: unflatten(select('valuesFiles')),
-  };
-}
+export const CONTRACT_FILE = join(RELEASED, 'contract.json');
 
-/** Formats a `contract.txt`: the difference between a contract and that of the previous release. */
-export function formatContract(contract: Contract, previous: string): string {
-  const before = readLines(previous);
-  const after = new Set(
-    Object.entries(contract).flatMap(([field, value]) =>
-      (Array.isArray(value) ? value : flatten(value)).map((fact) => `${field} ${fact}`),
-    ),
-  );
-  return [
-    `after ${previous}\n`,
-    ...[...before].filter((line) => !after.has(line)).map((line) => `- ${line}\n`),
-    ...[...after].filter((line) => !before.has(line)).map((line) => `+ ${line}\n`),
-  ].join('');
-}
-
-/** Applies a release's `contract.txt` to those before it. Each resulting line is `FIELD FACT`. */
-function readLines(commit: string): Set<string> {
-  const file = join(locateRelease(commit), 'contract.txt');
-  let lines = new Set<string>();
-  for (const line of readFileSync(file, 'utf8').split('\n').filter(Boolean)) {
-    const [, action, text = ''] =
-      /^(after|\+|-) (.+)$/.exec(line) ?? assert.fail(`${file}: invalid line: ${line}`);
-    if (action === 'after') lines = readLines(text);
-    else if (action === '+') lines.add(text);
-    else lines.delete(text);
-  }
-  return lines;
-}
+export const readContract = (): Contract => JSON.parse(readFileSync(CONTRACT_FILE, 'utf8'));
 
 const isMapping = (value: unknown): value is object =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
-
-/** Lists each value after its keys, as in `["backup","keepLast",7]`. Keys can contain dots. */
-const flatten = (value: unknown, keys: string[] = []): string[] =>
-  isMapping(value) && Object.keys(value).length > 0
-    ? Object.entries(value).flatMap(([key, one]) => flatten(one, [...keys, key]))
-    : [JSON.stringify([...keys, value])];
-
-function unflatten(facts: readonly string[]): Record<string, object> {
-  const root = {};
-  for (const fact of facts) {
-    const keys = JSON.parse(fact);
-    const [last, value] = keys.splice(-2);
-    let parent: Record<string, {}> = root;
-    for (const key of keys) parent = parent[key] ??= {};
-    parent[last] = value;
-  }
-  return root;
-}
 
 /** Fails with the released facts that no longer hold. New facts are allowed. */
 export function assertStillOffered(released: readonly string[], current: readonly string[]): void {

@@ -2,7 +2,6 @@ import { existsSync, globSync } from 'node:fs';
 import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import { listAnchors } from '../docs/pages.ts';
 import { runJob } from '../process/run-job.ts';
 import { checkOut } from '../util/check-out.ts';
 import { printStatus } from '../util/print.ts';
@@ -11,55 +10,44 @@ import { observeChart } from './chart.ts';
 import { observeCommands } from './commands.ts';
 import {
   type Contract,
-  formatContract,
+  CONTRACT_FILE,
   listCommands,
+  listKeys,
   locateRelease,
   parseHelp,
-  RELEASES,
+  RELEASED,
 } from './contract.ts';
 import { observeKubernetes } from './kubernetes.ts';
 import { isCovered, type Sample } from './samples.ts';
 
-// Records the contract of a released commit by running it: node test/support/contract/record.ts COMMIT PREVIOUS
+// Records the contract of a released commit by running it: node test/support/contract/record.ts COMMIT
 
-const [commit = '', previous = ''] = process.argv.slice(2);
-if (commit === previous || !RELEASES.includes(previous))
-  throw new Error(
-    `give the commit of a release, and that of the previous one: one of ${RELEASES.join(', ')}`,
-  );
+const [commit] = process.argv.slice(2);
+if (commit === undefined) throw new Error('give the commit of a release');
 await using checkout = await scratchFolder('release');
 const root = checkout.path;
 const script = join(root, 'src/main.ts');
 const target = locateRelease(commit);
 await checkOut(commit, root);
-await mkdir(target, { recursive: true });
 
 const valuesFiles: Contract['valuesFiles'] = {};
 for (const file of globSync('{ci,presets}/*.yaml', { cwd: join(root, 'chart') }).toSorted())
   valuesFiles[file] = await readValues(file);
 const contract: Contract = {
+  commit,
   variables: await listVariables(),
   help: await readHelp(),
   commands: await keepStableFacts(recordCommands),
   kubernetes: await keepStableFacts(() => observeKubernetes(script)),
   chart: await observeChart(join(root, 'chart'), valuesFiles),
-  anchors: await readAnchors(),
-  values: await readValues('values.yaml'),
+  values: listKeys(await readValues('values.yaml')),
   valuesFiles,
 };
-await writeFile(join(target, 'contract.txt'), formatContract(contract, previous));
-printStatus(`recorded ${target}`);
+await writeFile(CONTRACT_FILE, `${JSON.stringify(contract, undefined, 1)}\n`);
+printStatus(`recorded ${CONTRACT_FILE}`);
 
 async function readValues(file: string): Promise<object> {
   return parse(await readFile(join(root, 'chart', file), 'utf8'));
-}
-
-async function readAnchors(): Promise<string[]> {
-  const links: string[] = [];
-  for (const page of globSync('docs/*.md', { cwd: root }).toSorted())
-    for (const anchor of listAnchors(await readFile(join(root, page), 'utf8')))
-      links.push(`${page}#${anchor}`);
-  return links;
 }
 
 /** Leaves out facts that depend on timing. */
@@ -73,13 +61,14 @@ async function recordCommands(): Promise<string[]> {
   await using directory = await scratchFolder('contract');
   const facts = await observeCommands(script, directory.path);
   const isNew = (sample: Sample, file: string = sample): boolean =>
-    !existsSync(join(target, file)) && !isCovered(directory.path, sample, RELEASES.map(locateRelease));
+    !existsSync(join(target, file)) && !isCovered(directory.path, sample, globSync(join(RELEASED, '*/')));
   if (isNew('store')) await keepStore(directory.path, 'store', 'list.json');
   if (isNew('losses')) await keepStore(directory.path, 'losses', 'losses.json');
   if (isNew('dismissed')) await keepStore(directory.path, 'dismissed', 'dismissed.json');
   if (isNew('records', 'records.json'))
     await cp(join(directory.path, 'records.json'), join(target, 'records.json'));
   if (isNew('restore', 'journal.json')) {
+    await mkdir(target, { recursive: true });
     const journal = await readFile(join(directory.path, 'journal.json'), 'utf8');
     await writeFile(join(target, 'journal.json'), stripScratchPaths(journal));
     const ticket = Buffer.from(await readFile(join(directory.path, 'ticket.txt'), 'utf8'), 'base64url');
@@ -119,14 +108,12 @@ async function readHelp(): Promise<string[]> {
 
 /** The names in the release's table of variables, and those that it accepts for the second store. */
 async function listVariables(): Promise<string[]> {
-  const files = globSync(join(root, 'src/config/{secrecy,variables}.ts'));
-  const tables = (await Promise.all(files.map((file) => readFile(file, 'utf8')))).join('');
+  const table = await readFile(join(root, 'src/config/variables.ts'), 'utf8');
   const names = Array.from(
-    tables.matchAll(/^ {2}([A-Z][A-Z0-9_]+|[a-z]+_proxy): /gm),
+    table.matchAll(/^ {2}([A-Z][A-Z0-9_]+|[a-z]+_proxy): /gm),
     ([, name = '']) => name,
   );
-  const module = join(root, 'src/config/stores/copy-environment.ts');
-  const { isForCopy = () => false } = existsSync(module) ? await import(module) : {};
+  const { isForCopy } = await import(join(root, 'src/config/stores/copy-environment.ts'));
   const forCopy = names.map((name) => `BACKUP_COPY_${name.replace(/^BACKUP_/, '')}`);
   return [...new Set([...names, ...forCopy.filter((name) => isForCopy(name))])].toSorted();
 }
