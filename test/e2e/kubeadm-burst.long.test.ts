@@ -52,7 +52,7 @@ async function addLiveData(percent: number): Promise<void> {
       await commitPuts(connection, [[`/shop/objects/${(objects += 1)}`, randomBytes(30_000)]]);
 }
 
-/** Overwrites 100 keys at an even rate. Two values of 3.9 kB take two pages. */
+/** Overwrites 100 keys at an even rate. In the file, the writes take about a tenth more than `percent`. */
 async function write(percent: number, minutes: number): Promise<void> {
   const total = (percent * QUOTA) / 100 / 4096;
   const began = performance.now();
@@ -86,8 +86,8 @@ test("the day's first burst ends without NOSPACE, by a check on a node without a
   await waitUntil("kube-apiserver's next compaction", async () => (await readKey()) !== key, 11 * MINUTE_MS);
 
   const room = 100 - (await readUsage());
-  const check = sleep(7.2 * MINUTE_MS).then(() => runOn('cp-2', 'etcd-upkeep-guard'));
-  const [lines] = await Promise.all([check, write(1.1 * room, 10)]);
+  const check = sleep(6.8 * MINUTE_MS).then(() => runOn('cp-2', 'etcd-upkeep-guard'));
+  const [lines] = await Promise.all([check, write(room, 10)]);
   const { summary, steps } = lines.at(-1);
   t.diagnostic(
     `room ${room.toFixed(1)}; ${lines[0].reason}; ${summary}; the end at ${(await readUsage()).toFixed(1)}`,

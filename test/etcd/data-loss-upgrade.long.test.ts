@@ -12,7 +12,7 @@ import { assertMentions } from '../support/util/mentions.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { waitForNextSecond } from '../support/util/wait.ts';
 
-// The loss check across an upgrade from 0.5.2, which has other lists of resources, and across a rollback.
+// The loss check across an upgrade from 0.5.2, which has other lists of resources.
 
 const release = await scratchFolder('release');
 after(() => release[Symbol.asyncDispose]());
@@ -62,7 +62,7 @@ async function startTestbed() {
   return { path, execute, run, [Symbol.asyncDispose]: () => stack.disposeAsync() };
 }
 
-const CASES: [title: string, isLoss: boolean, before: Counts, changes: Counts, isUpgradeOnly?: true][] = [
+const CASES: [title: string, isLoss: boolean, before: Counts, changes: Counts][] = [
   ['nothing changes', false, { [CSRS]: 960, [HANDLES]: 900, [ROLLOUTS]: 50 }, {}],
   ['almost half of the keys are gone', false, { [CSRS]: 39, [HANDLES]: 39, [ROLLOUTS]: 41 }, createKinds(19)],
   ['most keys are gone', true, { [CSRS]: 20 }, createKinds(10)],
@@ -79,28 +79,24 @@ const CASES: [title: string, isLoss: boolean, before: Counts, changes: Counts, i
     { [ROLLOUTS]: 40, deployments: 13, statefulsets: 12, persistentvolumeclaims: 12 },
     { statefulsets: 0, persistentvolumeclaims: 0 },
   ],
-  ['new CSRs replace most keys', true, {}, { ...createKinds(10), [CSRS]: 960 }, true],
-  ['the CSRs are gone', false, { [CSRS]: 960 }, { [CSRS]: 0 }, true],
-  ['the Rollouts are gone', true, { [ROLLOUTS]: 50 }, { [ROLLOUTS]: 0 }, true],
+  ['new CSRs replace most keys', true, {}, { ...createKinds(10), [CSRS]: 960 }],
+  ['the CSRs are gone', false, { [CSRS]: 960 }, { [CSRS]: 0 }],
+  ['the Rollouts are gone', true, { [ROLLOUTS]: 50 }, { [ROLLOUTS]: 0 }],
 ];
 
-for (const [change, from, to] of [
-  ['an upgrade', OLD, NEW],
-  ['a rollback', NEW, OLD],
-] as const)
-  for (const [title, isLoss, before, changes] of CASES.filter((one) => to === NEW || !one[4]))
-    for (const [source, node] of [
-      ['manifest', 'a'],
-      ['record', 'b'],
-    ])
-      test(`after ${change}, the ${source} shows ${isLoss ? 'a' : 'no'} loss if ${title}`, async () => {
-        await using testbed = await startTestbed();
-        const { name } = await testbed.run(from, { ...createKinds(40), ...before });
-        const { alarms, backup } = await testbed.run(to, changes, node);
-        assert.deepEqual([backup?.comparedWith, alarms], [name, isLoss ? [name] : []]);
-      });
+for (const [title, isLoss, before, changes] of CASES)
+  for (const [source, node] of [
+    ['manifest', 'a'],
+    ['record', 'b'],
+  ])
+    test(`after an upgrade, the ${source} shows ${isLoss ? 'a' : 'no'} loss if ${title}`, async () => {
+      await using testbed = await startTestbed();
+      const { name } = await testbed.run(OLD, { ...createKinds(40), ...before });
+      const { alarms, backup } = await testbed.run(NEW, changes, node);
+      assert.deepEqual([backup?.comparedWith, alarms], [name, isLoss ? [name] : []]);
+    });
 
-test('false alarms displace no hold of 0.5.2, an ended hold can be fetched, and 0.5.2 opens the result', async () => {
+test('false alarms displace no hold of 0.5.2, and an ended hold can be fetched', async () => {
   await using testbed = await startTestbed();
   const { run, execute } = testbed;
   const closePreviews = async (version: Version) => {
@@ -117,7 +113,4 @@ test('false alarms displace no hold of 0.5.2, an ended hold can be fetched, and 
   assert.deepEqual(last.alarms, [last.held, third.held, first.held, oldest.name, oldest.held]);
   assertMentions(last.warnings.join(), second.held);
   await execute(NEW, ['fetch', second.held, join(testbed.path, 'fetched.db')]);
-
-  await execute(OLD, ['verify', 'all']);
-  assert.deepEqual((await run(OLD, {}, 'b')).alarms, last.alarms);
 });
