@@ -37,8 +37,8 @@ export const adviseOnWriter = (isKubernetes: boolean): string =>
     : 'Then start a run with COMPACTION_RETENTION=0, which removes all history.');
 
 const adviseOnMeasuring = (config: Config): string =>
-  'Before you delete objects or stop a client, see what uses the space with ' +
-  `${config.backup.enabled ? 'etcd-upkeep backup and ' : ''}${formatUsageCommand(config)}.`;
+  `Before you delete objects or stop a client, ${config.backup.enabled ? 'take a new backup, and ' : ''}` +
+  `see what uses the space with ${formatUsageCommand(config)}.`;
 
 export function findCause(
   space: Space,

@@ -45,7 +45,7 @@ test('live data that nearly fills the quota is reported in a warning and in metr
   assert.doesNotMatch(metrics, /last_success/);
   assert.deepEqual(await listFiles(store), files);
 
-  assertMentions(String(warning.nextStep), 'etcd-upkeep backup and etcd-upkeep usage');
+  assertMentions(String(warning.nextStep), 'backup', 'etcd-upkeep usage');
   assert.equal((await runJob(env, { args: ['backup'] })).code, 0);
   assert.equal((await runJson(['usage'], env)).resources[0].resource, 'events');
 });
