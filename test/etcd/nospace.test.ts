@@ -63,7 +63,7 @@ describe('NOSPACE', () => {
     const { cluster } = proxied;
     const report = assertRunEnded(await runJob(proxied.env({ QUOTA_BYTES: '100Ki' })), 5, 'partial');
     assertSteps(report, { defragment: 'done', disarm: ['refused', 'etcd-still-full'] });
-    assertMentions(report.steps.disarm.reason, 102_400);
+    assertMentions(report.steps.disarm.reason, 'QUOTA_BYTES', '0.1 MiB');
     assert.match(await cluster.etcdctl('alarm', 'list'), /alarm:NOSPACE/);
 
     const again = assertRunEnded(await runJob(proxied.env({ QUOTA_BYTES: '1Gi' })), 0, 'ok');
@@ -86,14 +86,14 @@ describe('NOSPACE', () => {
     await assertUnlocked(cluster);
   });
 
-  test('a database that fills up during the backup is reported, and freed by the next run', async () => {
+  test('a database that fills up during the backup is freed by a second run in the same process', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     const { cluster } = proxied;
-    proxied.before('Maintenance/Snapshot', () => fillWithHistory(cluster));
-    const report = assertRunEnded(await runJob(proxied.env(QUOTA_RULE_ONLY)), 5, 'partial');
-    assertSteps(report, { lock: 'done', disarm: ['refused', 'etcd-still-full'] });
-    proxied.before('Maintenance/Snapshot', () => {});
-    assertSteps(assertRunEnded(await runJob(proxied.env(QUOTA_RULE_ONLY)), 0, 'ok'), { disarm: 'done' });
+    beforeFirst(proxied, 'Maintenance/Snapshot', () => fillWithHistory(cluster));
+    const result = await runJob(proxied.env(QUOTA_RULE_ONLY));
+    const first = Object(result.lines.find(hasMessage('report')));
+    assertSteps(first, { lock: 'done', disarm: ['refused', 'etcd-still-full'] });
+    assertSteps(assertRunEnded(result, 0, 'ok'), { disarm: 'done' });
     assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
   });
 

@@ -54,6 +54,7 @@ describe('usage', () => {
       ],
       objectPrefix: '/registry/',
       prefixes: [],
+      deletedBytes: 200,
     });
   });
 
