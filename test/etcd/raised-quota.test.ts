@@ -42,7 +42,7 @@ for (const [version, quota] of [
     assert.ok(!before.warningCodes.includes('config-suspicious'));
 
     await cluster.setQuota(quota);
-    const values = [OLD, ...(quota > 0 ? [quota] : [])];
+    const values = [OLD, ...(quota > 0 ? [quota] : [])].map((bytes) => `${bytes / MIB}.0 MiB`);
     const { error, warnings, warningCodes } = assertRunEnded(await cluster.run(SETTING), 5, 'partial');
     assertMentions(error, ...NAMES, ...values);
     assert.doesNotMatch(error ?? '', /--quota-backend-bytes|Delete/);
