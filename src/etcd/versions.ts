@@ -67,6 +67,12 @@ export function canReportQuota(text: string): boolean {
   return version !== undefined && !isBelow(version, 3, 6, 6);
 }
 
+/** Whether a physical compaction to a revision that is already compacted commits. From 3.5 on, that saves the applied index. */
+export function commitsRepeatedCompaction(text: string): boolean {
+  const version = parseVersion(text);
+  return version !== undefined && !isBelow(version, 3, 5, 0);
+}
+
 /**
  * The version to ask a member for, to learn whether a downgrade is enabled; undefined if there is no need to ask. Only
  * 3.5 has to be asked: 3.4 has no downgrades, and 3.6 reports them in its Status.

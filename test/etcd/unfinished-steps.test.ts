@@ -62,7 +62,7 @@ for (const [count, event] of [
   });
 
 test('if a member stops during the compaction, the report has the revision at which the history starts', async (t) => {
-  // The first of the step's three compactions has reached two members.
+  // The first of the step's three requests has reached two members.
   proxied.before('KV/Compact', async (name) => {
     if (countCalls(proxied, 'KV/Compact') === 3)
       await (await cluster.followers()).find((one) => one.name !== name)?.kill();

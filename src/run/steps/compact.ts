@@ -8,6 +8,7 @@ import { toIdentity } from '../../etcd/cluster/discover.ts';
 import { awaitMember } from '../../etcd/cluster/members.ts';
 import { mayHaveBeenDone, toEtcdError } from '../../etcd/errors.ts';
 import { type ClusterStatus, formatMember, getVoters, isCurrent, type Member } from '../../etcd/types.ts';
+import { commitsRepeatedCompaction } from '../../etcd/versions.ts';
 import type { Run } from '../context.ts';
 import type { BackupGuarantee, Gate } from '../gate.ts';
 import {
@@ -84,15 +85,20 @@ function findNewestCompactable(guarantee: BackupGuarantee, { revision }: Cluster
 }
 
 /**
- * Compacts the last three revisions one after another, each on every member before the next. A member counts a freed
- * page as free only some commits later, and an idle member makes none (under NOSPACE, no client can write). Every
- * compaction commits; with only one, the sizes would be old and no member would seem worth a defragmentation.
+ * Sends three compactions, each to every member before the next. A member counts a freed page as free only two commits
+ * later, and an idle member makes none (under NOSPACE, no client can write). Every request commits; with only one, the sizes
+ * would be old and no member would seem worth a defragmentation. A new revision makes etcd read all of its keys again, so
+ * the same one is repeated where that is enough.
  *
  * @returns whether this run compacted anything; false if every member had already deleted that history
  */
 export async function compactEveryMember(run: Run, gate: Gate, target: number): Promise<boolean> {
   const compacted = new Map<string, { member: Member; byThisRun: boolean }>();
-  for (const revision of [target - 2, target - 1, target].filter((it) => it > 0)) {
+  const canRepeat = getVoters(run.cluster).every(({ status }) =>
+    commitsRepeatedCompaction(status?.version ?? ''),
+  );
+  const revisions = canRepeat ? [target, target, target] : [target - 2, target - 1, target];
+  for (const revision of revisions.filter((it) => it > 0)) {
     const permit = await gate.requestPermit();
     for (const member of getVoters(permit.cluster)) {
       run.recorder.showProgress(`compacting ${member.name} to revision ${revision}`);

@@ -43,6 +43,7 @@ export const SNAPSHOTS = /^grpc_server_started_total\{grpc_method="Snapshot".* (
 export const DEFRAGMENTATIONS = /^grpc_server_started_total\{grpc_method="Defragment".* (\S+)$/m;
 /** How often HashKV has read the database. A stored hash does not count. */
 export const HASH_WALKS = /^etcd_mvcc_hash_rev_duration_seconds_count (\S+)$/m;
+export const COMPACTIONS = /^etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count (\S+)$/m;
 export const SENT_BYTES = /^etcd_network_client_grpc_sent_bytes_total (\S+)$/m;
 
 /** Returns the work's result, and by how much each member's counters have risen meanwhile. */
