@@ -40,12 +40,15 @@ export interface Gate {
   waitUntilSafe(wait?: Wait): Promise<ClusterStatus>;
 }
 
-const NOSPACE_STEADY_MS = 2000;
 const RESTART_MS = 60_000;
 
-/** A k3s server that cannot write exits within seconds, again and again. A long healthy period may never come. */
+/**
+ * A healthy period would prolong the outage, and may never come: a k3s server that cannot write exits within seconds, again
+ * and again. Instead, every member has to apply a new entry.
+ */
 const adaptToNospace = ({ steadyMs, timeoutMs }: Wait, { defrag }: Config): Wait => ({
-  steadyMs: Math.min(steadyMs, NOSPACE_STEADY_MS),
+  steadyMs: 0,
+  needsNewEntry: steadyMs > 0,
   timeoutMs: Math.max(timeoutMs, Math.min(defrag.timeoutMs, RESTART_MS)),
 });
 

@@ -23,12 +23,7 @@ export async function checkInvariants(testbed: Testbed, run: EndedRun): Promise<
   const reported = [run.result, ...run.others].filter(({ report }) => report !== undefined).map(getReport);
   return [
     ...(await checkFinalState(testbed, run)),
-    ...(run.settings.incident
-      ? checkGuards(
-          run,
-          defragmentations.filter(({ begin }) => begin <= run.ended),
-        )
-      : checkExitCode(run)),
+    ...(run.settings.incident ? checkGuards(run) : checkExitCode(run)),
     ...(await checkRetention(testbed, run, before)),
     ...stored.flatMap(({ manifest, faults }) => faults.map((fault) => `backup ${manifest.name}: ${fault}`)),
     ...findDeletedWithoutSuccessor(before, stored),

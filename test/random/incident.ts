@@ -5,7 +5,6 @@ import { type JobResult, runJob } from '../support/process/run-job.ts';
 import { MIB } from '../support/util/units.ts';
 import type { EndedRun } from './ended-run.ts';
 import { BALLAST } from './faults/other-clients.ts';
-import type { Change } from './member-logs.ts';
 import type { Incident } from './shape.ts';
 import type { Testbed } from './testbed.ts';
 import { readStoredBackups } from './stored-backups.ts';
@@ -59,7 +58,7 @@ export async function checkStaysFull(testbed: Testbed, env: Record<string, strin
 }
 
 /** Returns the violations after the guards of an incident have ended. */
-export function checkGuards(run: EndedRun, defragmentations: readonly Change[]): string[] {
+export function checkGuards(run: EndedRun): string[] {
   const { result, others, injected, settings, wasBusy } = run;
   const guards = [result, ...others];
   const crashes = guards.filter(({ code }) => code === 1 || code === 2);
@@ -69,8 +68,5 @@ export function checkGuards(run: EndedRun, defragmentations: readonly Change[]):
   // At NOSPACE the clients still delete keys, which allows a second run.
   const expected = settings.incident === 'full of history' ? /^0$/ : /^5(, 5)?$/;
   if (!expected.test(codes)) faults.push(`without a fault, the runs of the guards ended with: ${codes}`);
-  const waitMs = Number.parseInt(settings.env.DEFRAG_WAIT ?? '', 10) * 1000;
-  for (const [index, { begin, member }] of defragmentations.slice(1).entries())
-    if (begin - (defragmentations[index]?.end ?? 0) < waitMs) faults.push(`no DEFRAG_WAIT before ${member}`);
   return faults;
 }

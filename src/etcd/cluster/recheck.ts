@@ -1,7 +1,7 @@
 import { Failure } from '../../errors.ts';
 import type { Log } from '../../log.ts';
 import { createMinuteThrottle, poll } from '../../util/async.ts';
-import { listMembersLinearizable } from '../client/maintenance.ts';
+import { listAlarms, listMembersLinearizable } from '../client/maintenance.ts';
 import { listMemberAlarms } from '../client/status.ts';
 import { toEtcdError } from '../errors.ts';
 import type { ClusterStatus, Verdict } from '../types.ts';
@@ -24,6 +24,8 @@ export interface RecheckInput {
 export interface Wait {
   steadyMs: number;
   timeoutMs: number;
+  /** Adds an entry to the log first. Without writes, a member that can no longer apply any would not lag. */
+  needsNewEntry?: boolean;
 }
 
 /** Long enough for an election, too short to overlook an unhealthy member. */
@@ -36,7 +38,7 @@ const PAUSES = { pauseMs: 50, maxPauseMs: 500 };
  */
 export async function awaitApproval(
   { client, planned, decide, log, signal }: RecheckInput,
-  { steadyMs, timeoutMs }: Wait,
+  { steadyMs, timeoutMs, needsNewEntry }: Wait,
 ): Promise<ClusterStatus> {
   const shouldWarn = createMinuteThrottle();
   let allowedSince: number | undefined;
@@ -60,6 +62,7 @@ export async function awaitApproval(
 
   async function readAndDecide(): Promise<{ cluster?: ClusterStatus; verdict: Verdict }> {
     try {
+      if (needsNewEntry) await tryEachVoter(client, undefined, listAlarms);
       const cluster = await readAgain(client, planned, signal);
       return { cluster, verdict: decide(cluster) };
     } catch (error) {

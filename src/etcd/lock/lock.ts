@@ -125,7 +125,7 @@ export class Lock {
     return this.waited || (this.ownsRoleLock && this.roleLock.hasWaited);
   }
 
-  /** Whether this run follows one that died at NOSPACE, perhaps before DEFRAG_WAIT was over. */
+  /** Whether this run follows one that died at NOSPACE, perhaps right after a defragmentation. */
   get hasTakenOver(): boolean {
     return this.roleLock.hasTakenOver;
   }

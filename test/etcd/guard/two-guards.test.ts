@@ -13,28 +13,19 @@ import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { awaitOrTimeOut } from '../../support/util/wait.ts';
 
 const args = ['guard'];
-const WAIT_MS = 1000;
 
 /** Each node has a store of its own. */
 const nodeEnv = (proxied: ProxiedCluster, node: number, extra = {}) =>
   proxied.env({
     ...QUOTA_RULE_ONLY,
     BACKUP_STORE: join(proxied.store, `node-${node}`),
-    DEFRAG_WAIT: `${WAIT_MS}ms`,
+    DEFRAG_WAIT: '10s',
     ...extra,
   });
 
-/** Records when each defragmentation begins. */
-function recordDefragmentations(proxied: ProxiedCluster): number[] {
-  const times: number[] = [];
-  proxied.before('Maintenance/Defragment', () => void times.push(performance.now()));
-  return times;
-}
-
 describe('at NOSPACE one run works at a time', () => {
-  test('of two guards that claim the lock at once and a later one, one starts a run and observes DEFRAG_WAIT', async () => {
+  test('of two guards that claim the lock at once and a later one, one starts a run', async () => {
     await using proxied = await startFullCluster({ size: 3 });
-    const times = recordDefragmentations(proxied);
     const bothClaim = Promise.withResolvers<void>();
     proxied.before('Auth/RoleAdd', () => {
       if (countCalls(proxied, 'Auth/RoleAdd') >= 2) bothClaim.resolve();
@@ -52,8 +43,7 @@ describe('at NOSPACE one run works at a time', () => {
     assert.deepEqual(others, []);
     const report = assertRunEnded(winner, 0, 'ok');
     assert.equal(report.leaderTransfer, undefined, 'a rescue defragments a small leader in place');
-    assert.equal(times.length, 3);
-    for (const [index, time] of times.slice(1).entries()) assert.ok(time - (times[index] ?? 0) >= WAIT_MS);
+    assert.equal(countCalls(proxied, 'Maintenance/Defragment'), 3);
     assert.match(await proxied.cluster.etcdctl('put', 'a', 'b'), /OK/);
     await assertUnlocked(proxied.cluster);
   });

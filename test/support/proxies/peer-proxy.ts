@@ -10,7 +10,7 @@ export interface PeerProxy extends AsyncDisposable {
    * Throttles the log entries to the member with this hexadecimal ID, while heartbeats pass: the member keeps its
    * leader and falls behind. This works because entries have a stream of their own.
    */
-  starve(memberId: string): void;
+  starve(memberId: string, bytesAtOnce?: number): void;
   /** Ends the throttling. */
   feed(): void;
 }
@@ -24,6 +24,7 @@ export async function startPeerProxy(peerUrl: string): Promise<PeerProxy> {
   const port = await freePort();
   const sockets = new Set<Socket>();
   let starved: string | undefined;
+  let trickleBytes = TRICKLE_BYTES;
 
   const server = createServer((client) => {
     const upstream = connect(Number(target.port), target.hostname);
@@ -47,14 +48,15 @@ export async function startPeerProxy(peerUrl: string): Promise<PeerProxy> {
       starved !== undefined &&
       request.startsWith('GET /raft/stream/msgapp') &&
       parseSenderId(request) === starved;
-    void pump(upstream, client, isStarved);
+    void pump(upstream, client, () => (isStarved() ? trickleBytes : Infinity));
   });
   server.listen(port, '127.0.0.1');
   await once(server, 'listening');
 
   return {
     url: `http://127.0.0.1:${port}`,
-    starve: (memberId) => {
+    starve: (memberId, bytesAtOnce = TRICKLE_BYTES) => {
+      trickleBytes = bytesAtOnce;
       starved = memberId;
     },
     feed: () => {
@@ -71,12 +73,12 @@ export async function startPeerProxy(peerUrl: string): Promise<PeerProxy> {
 /** The ID of the requesting member, from etcd's own header. */
 const parseSenderId = (request: string): string | undefined => /^X-Server-From: (\w+)/im.exec(request)?.[1];
 
-async function pump(from: Socket, to: Socket, isStarved: () => boolean): Promise<void> {
+async function pump(from: Socket, to: Socket, getLimit: () => number): Promise<void> {
   try {
     // A socket without an encoding yields buffers; its type does not say so.
     for await (const data of from as AsyncIterable<Buffer>) {
       for (let offset = 0; offset < data.length && !to.destroyed; ) {
-        const end = isStarved() ? offset + TRICKLE_BYTES : data.length;
+        const end = Math.min(offset + getLimit(), data.length);
         to.write(data.subarray(offset, end));
         offset = end;
         if (offset < data.length) await sleep(TRICKLE_MS);
