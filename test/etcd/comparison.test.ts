@@ -153,6 +153,18 @@ test("with kube-apiserver's hashes, only a run that changes etcd transfers more 
   assertSteps(await assertCompared('run', DEFRAGMENTS, 'snapshots', EACH, NONE), { defragment: 'done' });
 });
 
+test("with kube-apiserver's hashes and without the structure check, only the backup's member is hashed", async () => {
+  await using store = await scratchFolder('store');
+  await compactLikeApiServer(cluster);
+  const env = { BACKUP_CHECK_STRUCTURE: 'false', BACKUP_STORE: store.path };
+  const { method, streams, walks } = await observe('backup', env);
+  const { manifest } = await readSingleBackup(store.path);
+  const sourceOnly = cluster.members.map(({ id }) => Number(id === manifest.member.id));
+  assert.deepEqual([method, streams, walks], ['compaction', ONE, sourceOnly]);
+  assert.equal(manifest.hashKV?.revision, manifest.revision);
+  assert.deepEqual((await observe('backup', { ...env, CONSISTENCY_CHECK: 'false' })).walks, NONE);
+});
+
 test("kube-apiserver's hashes expire, also if another client goes on compacting", async (t) => {
   await compactLikeApiServer(cluster);
   {

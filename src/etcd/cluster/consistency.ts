@@ -21,13 +21,6 @@ import { compareByHashKV, findLowestRevision } from './hashkv.ts';
 // Compares the data of the voting members. HashKV blocks a member's writes, for many seconds if its file is not in the page cache,
 // and it crashes a member whose file is damaged. So for a large database it is the last resort.
 
-/** Whether and how to compare the members. */
-export interface HashPolicy {
-  consistencyCheck: boolean;
-  /** The manifest needs a member's own HashKV, even if it is the only one. */
-  needsHashKV?: boolean;
-}
-
 const DEFERRED: HashAgreement = {
   kind: 'not-checked',
   message: 'no snapshot was compared',
@@ -41,15 +34,14 @@ const DEFERRED: HashAgreement = {
 export async function compareQuickly(
   client: ClusterClient,
   membership: Membership,
-  { consistencyCheck, needsHashKV }: HashPolicy,
+  consistencyCheck: boolean,
 ): Promise<HashAgreement> {
   if (!consistencyCheck) return { kind: 'not-checked', message: 'CONSISTENCY_CHECK is false' };
-  if (!needsHashKV && getVoters(membership).length === 1)
+  if (getVoters(membership).length === 1)
     return { kind: 'not-checked', message: 'there is only one voting member' };
   const voters = listRespondingVoters(membership);
   if (voters.every(({ status }) => (status?.dbSizeInUse ?? 0) < SMALL_DATABASE_BYTES))
     return compareByHashKV(client, voters);
-  if (needsHashKV) return DEFERRED;
   const read = async ({ id }: Member) => {
     const connection = client.connections.get(id);
     return [id, connection && (await readCompactionHash(connection))] as const;

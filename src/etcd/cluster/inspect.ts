@@ -24,7 +24,7 @@ import {
   getVoters,
 } from '../types.ts';
 import { getDowngradeTarget } from '../versions.ts';
-import { compareQuickly, type HashPolicy } from './consistency.ts';
+import { compareQuickly } from './consistency.ts';
 import type { ClusterClient } from './discover.ts';
 import { findDisk, findGuessedDisk } from './disk.ts';
 import { findLeader, readMembers } from './members.ts';
@@ -37,7 +37,7 @@ import { readPauses } from './pauses.ts';
  */
 export async function inspect(
   client: ClusterClient,
-  { dataDir, ...policy }: HashPolicy & { dataDir: DataDirectory | undefined },
+  { consistencyCheck, dataDir }: { consistencyCheck: boolean; dataDir: DataDirectory | undefined },
 ): Promise<ClusterStatus> {
   const began = new Date();
   const members = await readMembers(client);
@@ -55,7 +55,7 @@ export async function inspect(
       : client.connections.get(findSource(membership)?.id ?? '');
   const lineage = source && (await readRestoreKeys(client, membership, warnings));
   const pauses = source ? await readPauses(source) : [];
-  const hashes = await compareQuickly(client, membership, policy);
+  const hashes = await compareQuickly(client, membership, consistencyCheck);
   // With a leader, the request for the alarms has added an entry to each member's WAL.
   const disk = dataDir?.isGuess
     ? await findGuessedDisk(

@@ -38,10 +38,8 @@ export async function readCluster(
   signal: AbortSignal,
   { isReadOnly = false } = {},
 ): Promise<ClusterStatus> {
-  const { consistencyCheck, backup, etcd } = config;
-  // A drill compares hashes. A backup whose structure is not checked has no hash of its own, so its member reports one.
-  const needsHashKV = backup.enabled && !backup.checkStructure && !isReadOnly;
-  const cluster = await inspect(client, { consistencyCheck, needsHashKV, dataDir: etcd.dataDir });
+  const { consistencyCheck, etcd } = config;
+  const cluster = await inspect(client, { consistencyCheck, dataDir: etcd.dataDir });
   return addTimeline(
     isReadOnly ? await compareWithoutLock(client, cluster) : cluster,
     client,

@@ -172,18 +172,16 @@ test('a host that is named like a gRPC scheme is resolved like any other', async
 const LEARNER = { ...listed(2), isLearner: true };
 
 // A hash blocks writes, so it is requested only if it is compared.
-for (const [what, other, consistencyCheck, needsHashKV, isRequested] of [
-  ['two voting members', listed(2), true, false, true],
-  ['one voting member', LEARNER, true, false, false],
-  ['one voting member whose hash the caller needs', LEARNER, true, true, true],
-  ['two voting members and no CONSISTENCY_CHECK', listed(2), false, true, false],
-  ['one voting member and no CONSISTENCY_CHECK', LEARNER, false, true, false],
+for (const [what, other, consistencyCheck, isRequested] of [
+  ['two voting members', listed(2), true, true],
+  ['one voting member', LEARNER, true, false],
+  ['two voting members and no CONSISTENCY_CHECK', listed(2), false, false],
 ] as const)
   test(`a hash is ${isRequested ? '' : 'not '}requested with ${what}`, async () => {
     await using member = await startFakeMember({ members: [listed(1), other] });
     using client = await find(member.url);
     const cluster = { members: await readMembers(client), leaderId: '1' };
-    const { kind } = await compareQuickly(client, cluster, { consistencyCheck, needsHashKV });
+    const { kind } = await compareQuickly(client, cluster, consistencyCheck);
     assert.equal(member.calls.includes('Maintenance/HashKV'), isRequested);
     if (!isRequested) assert.equal(kind, 'not-checked');
   });

@@ -1,9 +1,11 @@
 import { WrongSnapshot } from '../../../backup/verify.ts';
 import type { StreamedDigest } from '../../../bolt/digest.ts';
 import { Failure } from '../../../errors.ts';
+import { compareByHashKV } from '../../../etcd/cluster/hashkv.ts';
 import {
   type ClusterStatus,
   formatMember,
+  type HashAgreement,
   type HashKV,
   isDeferred,
   type Member,
@@ -62,6 +64,28 @@ export async function compareWithMembers(
   throw new WrongSnapshot(
     result.message,
     `its checksum is valid, so its disk or its memory is probably damaged. ${REPLACE_MEMBER}`,
+  );
+}
+
+/**
+ * Finds the member's hash for a later drill, if the backup has none of its own. Without the structure check, none ever has, so
+ * the member is asked unless the comparison has done that. The backup has loaded its file by now.
+ * @param revision one that the backup has
+ */
+export async function findMemberHash(
+  { client, cluster, config, member }: Pick<Run, 'client' | 'cluster' | 'config'> & { member: Member },
+  revision: number,
+  limit: AbortSignal,
+): Promise<HashKV | undefined> {
+  const pick = (hashes: HashAgreement): HashKV | undefined => {
+    const hash = 'byMember' in hashes && !('method' in hashes) ? hashes.byMember[member.id] : undefined;
+    return hash && hash.revision <= revision ? hash : undefined;
+  };
+  const mayAsk =
+    config.consistencyCheck && !config.backup.checkStructure && cluster.hashes.kind !== 'not-comparable';
+  return (
+    pick(cluster.hashes) ??
+    (mayAsk ? pick(await compareByHashKV(client, [member], revision, limit)) : undefined)
   );
 }
 

@@ -11,19 +11,14 @@ import { readStatus, readStatusOnce } from '../../../etcd/client/status.ts';
 import { toIdentity } from '../../../etcd/cluster/discover.ts';
 import { EtcdError } from '../../../etcd/errors.ts';
 import { openSnapshot, type SnapshotStream } from '../../../etcd/snapshot/snapshot.ts';
-import {
-  type ClusterStatus,
-  type Member,
-  type MemberStatus,
-  describeIdentityMismatch,
-} from '../../../etcd/types.ts';
+import { type Member, type MemberStatus, describeIdentityMismatch } from '../../../etcd/types.ts';
 import { getQuota } from '../../plan/quota.ts';
 import type { PendingFile } from '../../../storage/store.ts';
 import { createProgressReporter } from '../../../util/progress.ts';
 import { withAbort, createMonotonicClock } from '../../../util/async.ts';
 import type { Run } from '../../context.ts';
 import { createContentsChecker } from './check.ts';
-import { compareWithMembers } from './compare.ts';
+import { compareWithMembers, findMemberHash } from './compare.ts';
 import { checkForLoss } from '../../loss.ts';
 import { checkReserve, findReserve, withReserve } from './reserve.ts';
 
@@ -91,10 +86,11 @@ export async function takeBackup(task: BackupTask): Promise<TakenBackup> {
     const { digest, file, hashKV, ...counts } = contents.getKeyFacts();
     const limit = AbortSignal.timeout(getSpareMs(task));
     await withAbort(compareWithMembers(task, { digest, file, hashKV }, origin.revision, limit), signal);
+    const hash = hashKV ?? (await withAbort(findMemberHash(task, origin.revision, limit), signal));
     const unchecked = createManifest(task, name, origin, {
       ...digests,
       ...counts,
-      ...(hashKV && { hashKV }),
+      ...(hash && { hashKV: hash }),
     });
     const { manifest, losses } = await checkForLoss(task, unchecked, getSpareMs(task));
     signal.throwIfAborted();
@@ -193,7 +189,7 @@ function createManifest(
   {
     usage,
     defragGrowth,
-    hashKV = getReportedHash(cluster, member, revision),
+    hashKV,
     ...contents
   }: Pick<Manifest, 'raw' | 'stored' | 'fingerprints' | 'usage' | 'keysWithoutLease' | 'hashKV'> & {
     defragGrowth?: number;
@@ -231,10 +227,4 @@ function createManifest(
     problems: listMessages(plan.problems).map(redact),
     createdBy: { name: 'etcd-upkeep', version },
   };
-}
-
-/** The hash that the member reported, for a backup whose own hash was not computed. The backup must have its revision. */
-function getReportedHash({ hashes }: ClusterStatus, { id }: Member, revision: number): Manifest['hashKV'] {
-  const hash = 'byMember' in hashes && !('method' in hashes) ? hashes.byMember[id] : undefined;
-  return hash && hash.revision <= revision ? hash : undefined;
 }
