@@ -94,15 +94,29 @@ export function toCompactRevKey(text: string, modRevision: number): CompactRevKe
   return { kind: 'unknown', message: `${quote(text)} is not a revision below ${modRevision}` };
 }
 
-/** The revision that was last compacted to; 0 before the first compaction. */
-export async function readCompactRevision(connection: Connection): Promise<number> {
-  const first = { key: FIRST_KEY, revision: '1', serializable: true, limit: '1' };
+/**
+ * The revision that was last compacted to; 0 before the first compaction.
+ * @param expected is tested first, because etcd serves such a watch only every 100 ms
+ */
+export async function readCompactRevision(connection: Connection, expected = 0): Promise<number> {
+  if (await isCompactedTo(connection, expected)) return expected;
+  return (await isCompactedAway(connection, 1)) ? watchCompactRevision(connection) : 0;
+}
+
+/** Whether the member's history starts at this revision. */
+export const isCompactedTo = async (connection: Connection, revision: number): Promise<boolean> =>
+  revision > 1 &&
+  (await isCompactedAway(connection, revision - 1)) &&
+  !(await isCompactedAway(connection, revision));
+
+async function isCompactedAway(connection: Connection, revision: number): Promise<boolean> {
+  const first = { key: FIRST_KEY, revision: String(revision), serializable: true, limit: '1' };
   try {
     withHeader(await connection.call((options) => connection.rpc.range(first, options)));
-    return 0;
+    return false;
   } catch (error) {
     if (toEtcdError(error).code !== 'compacted') throw error;
-    return watchCompactRevision(connection);
+    return true;
   }
 }
 

@@ -1,11 +1,6 @@
 import type { Connection } from '../client/connection.ts';
 import { readLocalRange } from '../client/keys.ts';
-import {
-  COMPACT_REV_KEY,
-  readCompactRevision,
-  readCompactRevKey,
-  readHashKV,
-} from '../client/maintenance.ts';
+import { COMPACT_REV_KEY, isCompactedTo, readCompactRevKey, readHashKV } from '../client/maintenance.ts';
 import { readMetrics } from '../client/status.ts';
 import { ignoreEtcdError } from '../errors.ts';
 import type { HashKV } from '../types.ts';
@@ -24,10 +19,10 @@ const LAST_COMPACTION_METRIC = 'etcd_debugging_mvcc_db_compaction_last';
  */
 export async function readCompactionHash(connection: Connection): Promise<HashKV | undefined> {
   try {
-    const last = await readCompactRevision(connection);
     const key = await readCompactRevKey(connection);
     // The time of another client's compaction says nothing about the age of kube-apiserver's.
-    if (key.kind !== 'known' || key.value !== last) return undefined;
+    if (key.kind !== 'known' || !(await isCompactedTo(connection, key.value))) return undefined;
+    const last = key.value;
     const finishedAt = (await readMetrics(connection)).get(LAST_COMPACTION_METRIC) ?? 0;
     if (Math.abs(new Date().getTime() - finishedAt * 1000) > MAX_COMPACTION_AGE_MS) return undefined;
     const { kvs } = await readLocalRange(connection, { key: COMPACT_REV_KEY, revision: String(last) });

@@ -135,7 +135,8 @@ async function readCompaction(
     return { compactRevKey: { kind: 'unknown', message: 'no voting member responded' } };
   // Two independent reads: the result of one is used even if the other fails.
   const key = await readOrReason(connection, readCompactRevKey);
-  const revision = await readOrReason(connection, readCompactRevision);
+  const expected = typeof key !== 'string' && key.kind === 'known' ? key.value : undefined;
+  const revision = await readOrReason(connection, () => readCompactRevision(connection, expected));
   if (typeof revision === 'string')
     warnings.push(
       withCode(

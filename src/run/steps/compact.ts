@@ -64,7 +64,7 @@ export async function compact(run: Run, gate: Gate, losses: LossDecision | undef
     recorder.record({ compaction: { ...toReportedWindow(cluster, config, kept, from), from, to: from } });
     return skip('step-not-needed', explainNothingToCompact({ ...cluster, revision: newest }, config, kept));
   }
-  const to = await tryReadCompactRevision(run);
+  const to = await tryReadCompactRevision(run, target);
   recorder.record({
     compaction: { ...toReportedWindow(cluster, config, kept, to ?? target), from, to, target },
   });
@@ -165,11 +165,14 @@ async function compactMember(
   }
 }
 
-async function tryReadCompactRevision({ client, cluster, log }: Run): Promise<number | undefined> {
+async function tryReadCompactRevision(
+  { client, cluster, log }: Run,
+  target: number,
+): Promise<number | undefined> {
   const connection = client.connections.get(cluster.leaderId ?? '') ?? [...client.connections.values()][0];
   if (connection === undefined) return undefined;
   try {
-    return await readCompactRevision(connection);
+    return await readCompactRevision(connection, target);
   } catch (error) {
     log.warn({ reason: toEtcdError(error).message }, 'compact revision not read');
     return undefined;

@@ -69,7 +69,7 @@ const CALLS: Record<string, Call> = {
   'the first key': (connection) =>
     createPageReader(connection)({ from: Buffer.from('a'), below: Buffer.from('z') }, 1),
   compact_rev_key: readCompactRevKey,
-  'the compact revision': readCompactRevision,
+  'the compact revision': (connection) => readCompactRevision(connection),
   'a watch': watchCompactRevision,
   'the lock, read': (connection) => readLockKey(connection),
   'the lock, created': (connection, { leaseId }) => createLockKey(connection, 'mine', leaseId),
