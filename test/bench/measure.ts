@@ -55,7 +55,7 @@ export async function runTimedCommand(
  */
 export async function measureFirstCall(
   script: string,
-  compileCache?: string,
+  env: Record<string, string>,
   how: 'killed' | 'to the end' = 'killed',
 ): Promise<number> {
   const server = createServer();
@@ -68,7 +68,7 @@ export async function measureFirstCall(
       ETCDCTL_ENDPOINTS: `http://127.0.0.1:${port}`,
       ETCDCTL_DIAL_TIMEOUT: '500ms',
       TERMINATION_LOG: '/dev/null',
-      ...(compileCache !== undefined && { NODE_COMPILE_CACHE: compileCache }),
+      ...env,
     }),
     stdio: 'ignore',
   });

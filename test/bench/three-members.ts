@@ -76,7 +76,7 @@ async function runCommand(bench: Bench, cluster: Cluster, command: string, env =
 /** kube-apiserver compacts every five minutes. This leaves time for a slow backup. */
 const COMPACTION_INTERVAL_MS = 4 * 60_000;
 
-/** Measures `backup` without the hashes of a compaction, with them, and without the comparison. */
+/** Measures `backup` without the hashes of a compaction, with them, and without each check. */
 export async function benchBackup(bench: Bench, data: DataKind): Promise<Trial[]> {
   await using cluster = await startDatabase(bench, data, { members: 3 });
   const warm = () => Promise.all(cluster.members.map(loadDatabase));
@@ -97,6 +97,9 @@ export async function benchBackup(bench: Bench, data: DataKind): Promise<Trial[]
   return [
     ...(await measure('backup without kube-apiserver', warm)),
     ...(await measure('backup', compactAndWarm)),
+    ...(await measure('backup without the structure check', compactAndWarm, {
+      BACKUP_CHECK_STRUCTURE: 'false',
+    })),
     ...(await measure('backup without the comparison', warm, { CONSISTENCY_CHECK: 'false' })),
   ];
 }
