@@ -101,9 +101,11 @@ process.stdout.on('error', (error) => {
 
 // A snapshot passes through thousands of short-lived buffers. V8 does not count their memory as young objects, and with
 // a young generation of 16 MiB or more it frees them far too late. With a small one the process needs 60 MiB less, and
-// less time. It is set after loading, because loaded code stays. Node 25 and later do not have this flag.
+// less time. The second flag also keeps it small while thousands of manifests are read. They are set after loading, because
+// loaded code stays. Node 25 and later do not have the first flag.
 const keepYoungGenerationSmall = (): void => {
-  if (process.version.startsWith('v24.')) setFlagsFromString('--scavenger-max-new-space-capacity-mb=1');
+  if (process.version.startsWith('v24.'))
+    setFlagsFromString('--scavenger-max-new-space-capacity-mb=1 --semi-space-growth-factor=1');
 };
 
 const exitCode = await main({

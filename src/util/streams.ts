@@ -55,23 +55,27 @@ export function createBufferRing(bufferBytes: number, count = 2): () => Buffer {
   return () => (ring[turn++ % count] ??= Buffer.allocUnsafeSlow(bufferBytes));
 }
 
+/** Enough for most manifests. A large buffer for each of thousands would keep the garbage collector busy. */
+export const SMALL_FILE_BYTES = 2 ** 16;
+
 /**
  * Yields the same bytes in chunks of `chunkBytes`; the last one is shorter. A network delivers small chunks, and some
  * consumers have a cost per chunk.
  */
 export async function* rechunk(chunks: Chunks, chunkBytes: number): AsyncGenerator<BorrowedChunk, void> {
   const getNextBuffer = createBufferRing(chunkBytes);
-  let buffer = getNextBuffer();
+  let buffer: Buffer = Buffer.allocUnsafeSlow(Math.min(SMALL_FILE_BYTES, chunkBytes));
   let filled = 0;
   for await (const chunk of chunks) {
     for (let offset = 0; offset < chunk.length; ) {
       const copied = viewBytes(chunk).copy(buffer, filled, offset);
       offset += copied;
       filled += copied;
-      if (filled < chunkBytes) break;
-      yield toBorrowedChunk(buffer);
+      if (filled < buffer.length) break;
+      const full = buffer;
+      if (filled === chunkBytes) yield toBorrowedChunk(full);
       buffer = getNextBuffer();
-      filled = 0;
+      filled = filled === chunkBytes ? 0 : full.copy(buffer);
     }
   }
   if (filled > 0) yield toBorrowedChunk(buffer.subarray(0, filled));

@@ -210,14 +210,17 @@ async function removeIfExists(path: string): Promise<void> {
 const CHUNK_BYTES = 2 ** 20;
 
 /** Reads a file. It is opened with the first read, and closed at the end, after an error, or by `return`. */
-export async function* readFileChunks(path: string): AsyncGenerator<BorrowedChunk, void> {
+export async function* readFileChunks(
+  path: string,
+  chunkBytes = CHUNK_BYTES,
+): AsyncGenerator<BorrowedChunk, void> {
   const handle = await runFileOperation('read', path, () => openStored(path));
   try {
-    const getNextBuffer = createBufferRing(CHUNK_BYTES);
+    const getNextBuffer = createBufferRing(chunkBytes);
     for (;;) {
       const buffer = getNextBuffer();
       const { bytesRead } = await runFileOperation('read', path, () =>
-        handle.read(buffer, 0, CHUNK_BYTES, null),
+        handle.read(buffer, 0, chunkBytes, null),
       );
       if (bytesRead === 0) return;
       yield toBorrowedChunk(buffer.subarray(0, bytesRead));

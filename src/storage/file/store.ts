@@ -10,7 +10,7 @@ import {
 } from '../../util/async.ts';
 import { ignoreErrors, readFreeBytes } from '../../util/fs.ts';
 import { shrinkHeapIfMany } from '../../util/node-workarounds/garbage.ts';
-import type { BorrowedChunk } from '../../util/streams.ts';
+import { type BorrowedChunk, SMALL_FILE_BYTES } from '../../util/streams.ts';
 import {
   type PendingFile,
   publishText,
@@ -98,14 +98,14 @@ export class FileStore implements Store {
     await publishText(await this.create(name), content, this.#toPath(name));
   }
 
-  async *read(name: string): AsyncGenerator<BorrowedChunk, void> {
+  async *read(name: string, chunkBytes?: number): AsyncGenerator<BorrowedChunk, void> {
     const path = this.#toPath(name);
     await this.#call(() => hasDirectory(this.location));
-    yield* iterateUntilAborted(readFileChunks(path), this.#options.signal);
+    yield* iterateUntilAborted(readFileChunks(path, chunkBytes), this.#options.signal);
   }
 
   async readText(name: string): Promise<string | undefined> {
-    return readSmallText(this.read(name), this.#toPath(name));
+    return readSmallText(this.read(name, SMALL_FILE_BYTES), this.#toPath(name));
   }
 
   async remove(name: string): Promise<void> {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,6 +9,7 @@ import {
   viewBytes,
   copyBytes,
   rechunk,
+  SMALL_FILE_BYTES,
   type BorrowedChunk,
   toBorrowedChunk,
 } from '../../../src/util/streams.ts';
@@ -235,9 +237,9 @@ test('keeping a borrowed chunk as a Buffer does not compile', () => {
 
 describe('rechunk', () => {
   const all = Buffer.from(Array.from({ length: 100 }, (_, index) => index));
-  async function* yieldChunks(bytes: number): AsyncGenerator<BorrowedChunk, void> {
-    for (let at = 0; at < all.length; at += bytes)
-      yield toBorrowedChunk(Buffer.from(all.subarray(at, at + bytes)));
+  async function* yieldChunks(bytes: number, source = all): AsyncGenerator<BorrowedChunk, void> {
+    for (let at = 0; at < source.length; at += bytes)
+      yield toBorrowedChunk(Buffer.from(source.subarray(at, at + bytes)));
   }
 
   for (const from of [1, 7, 10, 33, 100, 1000]) {
@@ -251,6 +253,16 @@ describe('rechunk', () => {
       });
     }
   }
+
+  for (const size of [SMALL_FILE_BYTES - 1, SMALL_FILE_BYTES, SMALL_FILE_BYTES + 1, 9 * SMALL_FILE_BYTES])
+    test(`rechunk keeps ${size} bytes, although its first buffer is smaller than a chunk`, async () => {
+      const [bytes, chunkBytes] = [randomBytes(size), 4 * SMALL_FILE_BYTES];
+      const chunks: Buffer[] = [];
+      for await (const chunk of rechunk(yieldChunks(50_000, bytes), chunkBytes))
+        chunks.push(copyBytes(chunk));
+      assert.ok(Buffer.concat(chunks).equals(bytes));
+      assert.equal(chunks.length, Math.ceil(size / chunkBytes));
+    });
 
   test('a chunk of rechunk is valid until two more are requested', async () => {
     let before: BorrowedChunk | undefined;
