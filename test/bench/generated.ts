@@ -14,8 +14,8 @@ const TIMEOUT_MS = 600_000;
 const DEPTHS = ['nothing', 'structure', 'contents'] as const satisfies Depth[];
 /** How many times the file is generated at each depth. */
 const READS: Record<Depth, number> = { nothing: 1, structure: 1, contents: 2 };
-/** The flag that src/main.ts sets. */
-const NODE_ARGS = ['--scavenger-max-new-space-capacity-mb=1'];
+/** The flags that src/main.ts sets. */
+const NODE_ARGS = ['--scavenger-max-new-space-capacity-mb=1', '--semi-space-growth-factor=1'];
 
 /**
  * Measures the cost of checking the structure of a large database, and then its contents. The file is generated as it

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
-import { compactLikeApiServer } from '../support/etcd/compaction.ts';
+import { compactLikeApiServer, readRevision } from '../support/etcd/compaction.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { countDuring, listFailedCalls } from '../support/etcd/metrics.ts';
 import { assertCommandEnded, runCommand } from '../support/process/run-command.ts';
@@ -47,7 +47,8 @@ describe('on a healthy cluster, no command adds a failed call', { concurrency: 2
       assert.ok(sum(counts[0]) >= 20, `${sum(counts[0])} renewals`);
       assert.deepEqual(counts[1], counts[0]);
 
-      // If live data fills etcd, the guard samples the writes with a watch.
+      // One watch finds the revision of another client's compaction. If live data fills etcd, a second one samples the writes.
+      await cluster.etcdctl('compaction', String((await readRevision(cluster)) - 1));
       await fill(cluster, { prefix: '/registry/secrets/default/', keys: 100, valueBytes: 100_000 });
       const check = await countDuring(cluster, [WATCHES], () =>
         runWithoutFailedCalls(cluster, 'guard', { GUARD_QUOTA_USAGE: '0.5' }),
