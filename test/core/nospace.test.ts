@@ -32,7 +32,7 @@ test('live data that fills the quota keeps the alarm on, exit code 5, and the re
   const { cluster } = proxied;
   const report = assertRunEnded(await runJob(proxied.env(QUOTA_RULE_ONLY)), 5, 'partial');
   assertSteps(report, { backup: 'done', disarm: ['refused', 'etcd-still-full'] });
-  assertMentions(report.error, 'm0', QUOTA, '--quota-backend-bytes');
+  assertMentions(report.error, 'm0', `${QUOTA / 2 ** 20}.0 MiB`, '--quota-backend-bytes');
   assert.match(await cluster.etcdctl('alarm', 'list'), /alarm:NOSPACE/);
   await assert.rejects(cluster.etcdctl('put', 'a', 'b'), /database space exceeded/);
 });
