@@ -18,7 +18,7 @@ spec:
           securityContext: { runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
           containers:
             - name: fleet
-              image: localhost/etcd-upkeep/etcd-upkeep:0.5.16
+              image: localhost/etcd-upkeep/etcd-upkeep:0.6.0
               args: [fleet, --max-age, 26h, --expect, "prod,edge"]
               env:
                 - { name: BACKUP_STORE, value: "s3://my-bucket/etcd" }

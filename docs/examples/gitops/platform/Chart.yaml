@@ -5,9 +5,9 @@ version: 1.0.0
 dependencies:
   - name: etcd-upkeep
     alias: etcd-main
-    version: 0.5.16
+    version: 0.6.0
     repository: oci://localhost/etcd-upkeep/charts
   - name: etcd-upkeep
     alias: etcd-events
-    version: 0.5.16
+    version: 0.6.0
     repository: oci://localhost/etcd-upkeep/charts
