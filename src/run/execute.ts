@@ -14,7 +14,7 @@ import { notify } from '../sinks/notify.ts';
 import { createMonotonicClock, withAbort } from '../util/async.ts';
 import type { RunContext } from './context.ts';
 import { BACKUP_METRICS, RUN_METRICS } from './metrics.ts';
-import { toNotification, writeTerminationMessage } from './notification.ts';
+import { hasMetNoSpace, toNotification, writeTerminationMessage } from './notification.ts';
 import { RunRecorder } from './recorder.ts';
 import { needsSecondRun } from './repeat.ts';
 import { buildReport, type Report } from './report.ts';
@@ -69,6 +69,8 @@ export async function runAndReport(
 
   const finishedAt = clock();
   const readReport = (): Report => buildReport(recorder.state, finishedAt, redactor.data);
+  if (origin.isRepeat && !hasMetNoSpace(readReport()))
+    recorder.warnAndLog('etcd-nospace', 'the cluster refused writes until the first run disarmed NOSPACE');
   const sent = readReport();
   const reporter = isBackupOnly ? BACKUP_REPORTER : RUN_REPORTER;
   const isRepeated = configuration.ok && needsSecondRun(configuration.config, runContext);

@@ -3,16 +3,18 @@ import { EXIT, toExitCode } from '../errors.ts';
 import { listMemberAlarms } from '../etcd/client/status.ts';
 import type { RunContext } from './context.ts';
 import { filterAlarms } from './plan/health.ts';
-import { decideDisarm } from './plan/quota.ts';
+import { decideDisarm, findFullestMember, TARGET_USAGE } from './plan/quota.ts';
 
 /**
- * Whether NOSPACE began during a run, and is still on. That run could not compact beyond its backup, so a second one may end the
- * outage, and Kubernetes cannot start another pod for it. Call this after the final sizes were recorded.
+ * Whether NOSPACE began during a run, and is still on or may come back soon. That run could not compact beyond its backup, so a
+ * second one may end the outage, and Kubernetes cannot start another pod for it. Call this after the final sizes were recorded.
  */
 export function needsSecondRun(config: Config, { recorder, signal, isRepeat }: RunContext): boolean {
-  const { clusterStatus: cluster, membersAfter = [], problems, ended } = recorder.state;
+  const { clusterStatus: cluster, membersAfter = [], problems, ended, steps } = recorder.state;
   if (isRepeat || config.isBackupOnly || signal.aborted || cluster === undefined) return false;
   if (ended !== undefined && toExitCode(ended) === EXIT.bug) return false;
   if (filterAlarms(cluster, 'NOSPACE').length > 0) return false;
+  if (steps.disarm?.status === 'done')
+    return (findFullestMember({ ...cluster, members: membersAfter }, config)?.usage ?? 0) >= TARGET_USAGE;
   return decideDisarm({ ...cluster, alarms: listMemberAlarms(membersAfter) }, config, problems).do;
 }

@@ -2,8 +2,15 @@ import assert from 'node:assert/strict';
 import { readdir } from 'node:fs/promises';
 import { describe, test } from 'node:test';
 import { fillAged, LARGE } from '../support/etcd/aged-data.ts';
-import { fillWithLiveData } from '../support/etcd/fill.ts';
-import { floodUntilFull, QUOTA, SCALED_ETCD, SCALED_SETTINGS } from '../support/etcd/nearly-full.ts';
+import { setAlarm } from '../support/etcd/alarm.ts';
+import { fillWithHistory, fillWithLiveData } from '../support/etcd/fill.ts';
+import {
+  addHistory,
+  floodUntilFull,
+  QUOTA,
+  SCALED_ETCD,
+  SCALED_SETTINGS,
+} from '../support/etcd/nearly-full.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { type ProxiedCluster, startProxiedCluster } from '../support/proxies/proxied-cluster.ts';
 import { hasMessage } from '../support/run/log-lines.ts';
@@ -27,24 +34,39 @@ async function fillDuringRun(fill: (proxied: ProxiedCluster) => Promise<void>, e
     reports: result.lines.filter(hasMessage('report')),
     messages: hook.take(),
     copies: files.filter((name) => name.endsWith('.db.zst')).length,
+    usage: Math.max(...(await proxied.cluster.status()).map(({ dbSize }) => dbSize)) / QUOTA,
     isFull: (await proxied.cluster.etcdctl('alarm', 'list')) !== '',
   };
 }
 
 describe('if NOSPACE begins during a run', { concurrency: 2 }, () => {
-  test('a second run with a new backup removes the history, and ends the outage', async () => {
-    const { code, reports, messages, isFull, copies, stdout, terminationMessage } = await fillDuringRun(
-      ({ cluster }) => floodUntilFull(cluster),
+  for (const [what, fill] of [
+    ['keeps it on', ({ cluster }: ProxiedCluster) => fillWithHistory(cluster)],
+    [
+      'leaves just enough room to disarm it',
+      async ({ cluster }: ProxiedCluster) => {
+        await addHistory(cluster, 0.95);
+        await setAlarm(cluster, 'NOSPACE');
+      },
+    ],
+  ] as const)
+    test(`a second run with a new backup removes the history that ${what}`, async (t) => {
+      const { code, reports, messages, isFull, copies, usage, stdout, terminationMessage } =
+        await fillDuringRun(fill);
+      t.diagnostic(`exit codes ${reports.map(({ exitCode }) => exitCode).join()}`);
+      assert.deepEqual([code, isFull, reports.length, copies], [0, false, 2, 2], stdout);
+      assert.ok(usage < 0.7, stdout);
+      assert.doesNotMatch(stdout, /Delete what is not needed/);
+      assert.equal(JSON.parse(terminationMessage ?? '').exitCode, 0);
+      assert.equal(messages.length, 1);
+      assertMentions(messages[0]?.text, 'second run', 'NOSPACE');
+    });
+
+  test('there is no second run if the first one has made room', async () => {
+    const { code, reports, messages, isFull } = await fillDuringRun(({ cluster }) =>
+      setAlarm(cluster, 'NOSPACE'),
     );
-    assert.deepEqual(
-      [code, isFull, reports.map(({ exitCode }) => exitCode), copies],
-      [0, false, [5, 0], 2],
-      stdout,
-    );
-    assert.doesNotMatch(stdout, /Delete what is not needed/);
-    assert.equal(JSON.parse(terminationMessage ?? '').exitCode, 0);
-    assert.equal(messages.length, 1);
-    assertMentions(messages[0]?.text, 'second run', 'NOSPACE');
+    assert.deepEqual([code, isFull, reports.length, messages.length], [0, false, 1, 1]);
   });
 
   test('there is no third run if live data has filled etcd', async () => {

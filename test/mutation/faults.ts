@@ -73,7 +73,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'comparison-trusts-any-compaction',
     file: 'src/etcd/cluster/agreement.ts',
-    find: ' || key.value !== last',
+    find: ' || !(await isCompactedTo(connection, key.value))',
     replace: '',
     tests: ['test/etcd/comparison.test.ts'],
   },
