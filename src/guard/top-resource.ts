@@ -18,6 +18,9 @@ export interface TopResource extends Growth {
   usualCause?: string | undefined;
 }
 
+/** With this part of the new keys, a resource is the largest even without their sizes. */
+const FLOOD_SHARE = 0.99;
+
 /** Finds the live data that takes the most space; undefined if the sample leaves that open. */
 export async function findTopResource(
   census: Census,
@@ -37,7 +40,11 @@ export async function findTopResource(
   const guessed = [...census.byGroup.keys()].filter(
     (group) => group !== OTHER && !sample?.groups.has(group) && countNewKeys(group) > 0,
   );
-  if (guessed.includes(resource) || (guessed.length > 0 && unexplained >= bytes)) return undefined;
+  const guessedKeys = guessed.reduce((sum, group) => sum + countNewKeys(group), 0);
+  const isOpen = guessed.includes(resource)
+    ? countNewKeys(resource) < FLOOD_SHARE * guessedKeys
+    : guessedKeys > 0 && unexplained >= bytes;
+  if (isOpen) return undefined;
   const growth = usage && countNewKeys(resource);
   if (census.byPrefix.has(resource)) return { resource, prefix: resource, count, growth };
   if (resource === OTHER_KEYS) {
