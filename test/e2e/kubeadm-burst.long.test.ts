@@ -1,15 +1,12 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { readFile, writeFile } from 'node:fs/promises';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { COMPACT_REV_KEY } from '../support/etcd/compaction.ts';
 import { commitPuts } from '../support/etcd/fill.ts';
-import { openConnection } from '../support/etcd/raw-grpc.ts';
 import { MIB } from '../support/util/units.ts';
 import { waitUntil } from '../support/util/wait.ts';
-import { losePower, waitForApiServers } from './accident.ts';
-import { startNodeDisks } from './node-disks.ts';
+import { restartWithQuota, startNodeDisks } from './node-disks.ts';
 
 // Three kubeadm nodes, whose API servers compact in real time. All sizes are percent of the quota.
 
@@ -20,22 +17,8 @@ const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
 const defrag = { minReclaim: '1536Ki', minFragmentation: 0, minDbSize: '0' };
 const guard = { enabled: true };
-const { first, hosts, plane } = await startNodeDisks(stack, { suspend: true, defrag, guard });
-await losePower(hosts, async ({ folder }) => {
-  const file = `${folder}/kubernetes/manifests/etcd.yaml`;
-  const manifest = await readFile(file, 'utf8');
-  await writeFile(file, manifest.replace(/^( *)- etcd$/m, `$&\n$1- --quota-backend-bytes=${QUOTA}`));
-});
-await waitForApiServers(plane);
-
-const pki = `${first.folder}/kubernetes/pki/etcd`;
-const tls = {
-  ca: `${pki}/ca.crt`,
-  cert: `${pki}/healthcheck-client.crt`,
-  key: `${pki}/healthcheck-client.key`,
-};
-const url = `https://${first.address}:2379`;
-const connection = stack.use(await openConnection({ clientUrl: url, httpUrl: url }, { tls }));
+const { first, plane } = await startNodeDisks(stack, { suspend: true, defrag, guard });
+const connection = stack.use(await restartWithQuota(plane, first, QUOTA));
 const kube = (...args: string[]) => plane.kubectl('--namespace=kube-system', ...args);
 
 async function readUsage(field: 'dbSize' | 'dbSizeInUse' = 'dbSize'): Promise<number> {

@@ -1,15 +1,13 @@
 import assert from 'node:assert/strict';
-import { readFile, writeFile } from 'node:fs/promises';
 import { after, test } from 'node:test';
 import { GROWING } from '../support/etcd/aged-data.ts';
 import { commitPuts } from '../support/etcd/fill.ts';
-import { openConnection } from '../support/etcd/raw-grpc.ts';
 import { createRandom } from '../support/util/random.ts';
 import { MIB } from '../support/util/units.ts';
-import { losePower, waitForApiServers } from './accident.ts';
+import { waitForApiServers } from './accident.ts';
 import { poll } from './api.ts';
 import { placeOn } from './full-release.ts';
-import { startNodeDisks } from './node-disks.ts';
+import { restartWithQuota, startNodeDisks } from './node-disks.ts';
 import { assertControllersWork, createConfigMap, createPrograms } from './restore-setup.ts';
 
 // Three kubeadm nodes with the static guard, whose etcd has objects that a defragmentation grows.
@@ -20,21 +18,7 @@ const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
 const guard = { enabled: true, staticPod: { enabled: true } };
 const { first, hosts, plane } = await startNodeDisks(stack, { suspend: true, guard });
-await losePower(hosts, async ({ folder }) => {
-  const file = `${folder}/kubernetes/manifests/etcd.yaml`;
-  const manifest = await readFile(file, 'utf8');
-  await writeFile(file, manifest.replace(/^( *)- etcd$/m, `$&\n$1- --quota-backend-bytes=${QUOTA}`));
-});
-await waitForApiServers(plane);
-
-const pki = `${first.folder}/kubernetes/pki/etcd`;
-const tls = {
-  ca: `${pki}/ca.crt`,
-  cert: `${pki}/healthcheck-client.crt`,
-  key: `${pki}/healthcheck-client.key`,
-};
-const url = `https://${first.address}:2379`;
-const connection = stack.use(await openConnection({ clientUrl: url, httpUrl: url }, { tls }));
+const connection = stack.use(await restartWithQuota(plane, first, QUOTA));
 
 async function readStatus(): Promise<
   { dbSize: number; dbSizeInUse: number; header: { revision: number } }[]

@@ -1,15 +1,17 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFile, symlink } from 'node:fs/promises';
+import { copyFile, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { openConnection } from '../support/etcd/raw-grpc.ts';
 import type { ControlPlane } from '../support/kubernetes/control-plane.ts';
-import { startNetwork } from '../support/kubernetes/network.ts';
+import { type Host, startNetwork } from '../support/kubernetes/network.ts';
 import { guardProcess } from '../support/process/process-guard.ts';
 import { helm, kubernetes } from '../support/tools/tools.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
+import { losePower, waitForApiServers } from './accident.ts';
 import { connectTo, initNode, installKubeadm, joinNode } from './kubeadm-nodes.ts';
 import { install } from './release.ts';
 
@@ -46,6 +48,24 @@ export async function startNodeDisks(stack: AsyncDisposableStack, values: object
   }
 
   return { first, hosts, plane, paste };
+}
+
+/** Reboots the nodes with a quota for etcd. @returns a connection to the member on `host` */
+export async function restartWithQuota(plane: ControlPlane, host: Host, quota: number) {
+  await losePower(plane.hosts, async ({ folder }) => {
+    const file = `${folder}/kubernetes/manifests/etcd.yaml`;
+    const manifest = await readFile(file, 'utf8');
+    await writeFile(file, manifest.replace(/^( *)- etcd$/m, `$&\n$1- --quota-backend-bytes=${quota}`));
+  });
+  await waitForApiServers(plane);
+  const pki = `${host.folder}/kubernetes/pki/etcd`;
+  const tls = {
+    ca: `${pki}/ca.crt`,
+    cert: `${pki}/healthcheck-client.crt`,
+    key: `${pki}/healthcheck-client.key`,
+  };
+  const url = `https://${host.address}:2379`;
+  return openConnection({ clientUrl: url, httpUrl: url }, { tls });
 }
 
 /** Creates the namespace shop, which has most of the cluster's keys. */
