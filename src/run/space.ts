@@ -69,10 +69,14 @@ async function measureIfTight(target: Target, more: number): Promise<Space | und
   return { free, needed, neededAtMost: reserve.bytes + dbSize, reserve, backups, fitting };
 }
 
+/** Without a margin, a little growth would defeat the advised rules, and a run would delete backups in vain. */
+const GROWTH_MARGIN = 1.15;
+
 const estimateCompressed = (
   dbSize: number,
   newest: Space['backups'][number] | undefined,
-): number | undefined => newest && Math.ceil(dbSize * Math.min(1, newest.stored.size / newest.raw.size));
+): number | undefined =>
+  newest && Math.ceil(dbSize * Math.min(1, (GROWTH_MARGIN * newest.stored.size) / newest.raw.size));
 
 async function listCounted(repository: OwnRepository): Promise<Space['backups']> {
   const now = new Date().getTime();

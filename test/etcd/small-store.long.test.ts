@@ -33,7 +33,7 @@ const SMALL = 'warning store space: store-full';
 async function createSmallStore(settings: Env = {}) {
   const stack = new AsyncDisposableStack();
   const { path } = stack.use(await scratchFolder('store'));
-  stack.use(await mountTmpfs(path, `size=${Math.round(dbSize * 4.6)}`));
+  stack.use(await mountTmpfs(path, `size=${Math.round(dbSize * 4.9)}`));
   const env = { ...cluster.env, ...BACKUP_ONLY, CLUSTER_NAME, BACKUP_STORE: path, ...settings };
   const succeed = async (more: Env = {}) =>
     getReport(assertCommandEnded(await runJob({ ...env, ...more }), 0));
