@@ -22,7 +22,7 @@ import { mapPlannedSteps, REPORTED_STEPS } from '../run/plan/steps.ts';
 import { getRole } from '../run/facts.ts';
 import { readCluster } from '../run/steps/inspect.ts';
 import { formatBytes, formatPercent } from '../util/format.ts';
-import { chooseVerdict, findNewestBackup, formatAnswer } from './status/answer.ts';
+import { chooseVerdict, findNewestBackup, formatAnswer, isStoreFull } from './status/answer.ts';
 
 export const command = defineCommand({
   summary: 'show the members, and what a run would do',
@@ -49,7 +49,10 @@ The last lines show the newest backup, and whether etcd needs an action.`,
     ]);
     const plan = createPlan(cluster, config);
     const report = buildStatusReport(cluster, plan, config);
-    const answer = { newestBackup, verdict: chooseVerdict(cluster, plan, config) };
+    const answer = {
+      newestBackup,
+      verdict: chooseVerdict(cluster, plan, config, await isStoreFull(config, cluster, signal)),
+    };
     for (const warning of config.warnings) warn(warning);
     print(
       json

@@ -9,6 +9,7 @@ import { startCluster } from '../support/etcd/cluster.ts';
 import { compactEveryMember, readRevision } from '../support/etcd/compaction.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
+import { runJson } from '../support/process/run-command.ts';
 import { runJob, startJob } from '../support/process/run-job.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { getReport } from '../support/run/report.ts';
@@ -87,11 +88,29 @@ describe("kubelet's disk", WITH_LOOP, () => {
       assertMentions(error, 'kubelet');
       assert.ok((await disk.readFree()) >= threshold * disk.size);
       assert.equal(await checkSpace(env), 'failed');
+      assert.equal((await runJson(['status'], env)).verdict.needsAction, true);
 
       const BACKUP_KEEP_LAST = /BACKUP_KEEP_LAST=(\d+)/.exec(error ?? '')?.[1] ?? assert.fail(error);
       for (let night = 0; night < 2; night += 1) await assertQuiet({ ...env, BACKUP_KEEP_LAST });
+      assert.equal((await runJson(['status'], { ...env, BACKUP_KEEP_LAST })).verdict.needsAction, false);
       assert.ok((await disk.readFree()) >= threshold * disk.size);
     });
+
+  test('the advised rules leave a margin for what the node writes meanwhile', async () => {
+    await using etcd = await startCluster();
+    await fill(etcd, { keys: 100, valueBytes: 100_000 });
+    await fill(etcd, { prefix: '/text/', keys: 100, valueBytes: 100_000, compressible: true });
+    await using disk = await createExt4Disk(20 * GIB);
+    const env = await createPod(disk, disk, etcd);
+    const { storedBytes = 0 } = (await run(env)).backup ?? {};
+    await disk.leaveFree(0.15 * disk.size + MIB + 3.05 * storedBytes);
+    const { warnings } = await run(env);
+    const BACKUP_KEEP_LAST =
+      /BACKUP_KEEP_LAST=(\d+)/.exec(warnings.join())?.[1] ?? assert.fail(warnings.join());
+    await writeFile(join(disk.path, 'log'), Buffer.alloc(MIB, 1));
+    for (let night = 0; night < 4; night += 1)
+      assert.equal((await run({ ...env, BACKUP_KEEP_LAST })).exitCode, 0);
+  });
 
   test('a second copy does not take it below a threshold either', async () => {
     await using disk = await createExt4Disk(20 * GIB);

@@ -2,11 +2,12 @@ import { readCatalog } from '../../backup/catalog.ts';
 import { isAhead, validateInOrder } from '../../backup/validate.ts';
 import { formatRows } from '../../cli/output.ts';
 import type { Config } from '../../config/config.ts';
-import { formatError, isBug } from '../../errors.ts';
+import { formatError, ignoreStoreFailure, isBug } from '../../errors.ts';
 import type { ClusterStatus } from '../../etcd/types.ts';
 import { listAllWarnings, type Plan } from '../../run/plan/plan.ts';
 import { predictRun } from '../../run/plan/predict.ts';
 import { findFullestMember, formatQuotaUsage, TARGET_USAGE } from '../../run/plan/quota.ts';
+import { predictShortage } from '../../run/space.ts';
 import { openStore } from '../../storage/open.ts';
 import { withAbort } from '../../util/async.ts';
 import { formatWhen, pluralize } from '../../util/format.ts';
@@ -47,6 +48,27 @@ export async function findNewestBackup(
   });
 }
 
+/** Whether a run expects that its backup does not fit. False if the store does not say. */
+export async function isStoreFull(
+  config: Config,
+  cluster: ClusterStatus,
+  shutdown: AbortSignal,
+): Promise<boolean> {
+  if (!config.backup.enabled || config.backup.store.kind !== 'file') return false;
+  const signal = AbortSignal.any([shutdown, AbortSignal.timeout(STORE_TIMEOUT_MS)]);
+  const predict = async (): Promise<string | undefined> =>
+    predictShortage({
+      store: await openStore(config.backup.store, config.clusterName ?? cluster.id, signal),
+      config,
+      cluster,
+    });
+  const shortage = await withAbort(predict(), signal).catch((error: unknown) => {
+    shutdown.throwIfAborted();
+    return signal.aborted ? undefined : ignoreStoreFailure(error);
+  });
+  return shortage !== undefined;
+}
+
 interface Verdict {
   needsAction: boolean;
   reason: string;
@@ -55,10 +77,11 @@ interface Verdict {
 const act = (reason: string): Verdict => ({ needsAction: true, reason });
 
 /** Names the most urgent of the plan's findings, or a usage of which a run would warn. */
-export function chooseVerdict(cluster: ClusterStatus, plan: Plan, config: Config): Verdict {
+export function chooseVerdict(cluster: ClusterStatus, plan: Plan, config: Config, isFull: boolean): Verdict {
   const { steps } = predictRun(cluster, plan, config);
   const [problem] = plan.problems;
   if (problem) return act(`fix the first problem above (etcd-upkeep help ${problem.code})`);
+  if (isFull) return act('the next backup does not fit into the store (etcd-upkeep help store-full)');
   if (steps.disarm.do) return act('etcd refuses writes, so start a run (etcd-upkeep help etcd-nospace)');
   if (steps.disarm.code === 'step-disabled') return act(steps.disarm.reason);
   for (const [name, step] of Object.entries(steps))
