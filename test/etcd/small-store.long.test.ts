@@ -24,16 +24,18 @@ import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
 const cluster = await startCluster();
 after(() => cluster[Symbol.asyncDispose]());
 await fill(cluster, { keys: 40, valueBytes: 100_000 });
-const dbSize = await waitForStableSize(cluster);
+await waitForStableSize(cluster);
 
 type Env = Record<string, string>;
 
 const SMALL = 'warning store space: store-full';
+/** A backup takes 4.05 to 4.1 MB. The size of the database varies too much to derive this from it. */
+const STORE_BYTES = 19_900_000;
 
 async function createSmallStore(settings: Env = {}) {
   const stack = new AsyncDisposableStack();
   const { path } = stack.use(await scratchFolder('store'));
-  stack.use(await mountTmpfs(path, `size=${Math.round(dbSize * 4.9)}`));
+  stack.use(await mountTmpfs(path, `size=${STORE_BYTES}`));
   const env = { ...cluster.env, ...BACKUP_ONLY, CLUSTER_NAME, BACKUP_STORE: path, ...settings };
   const succeed = async (more: Env = {}) =>
     getReport(assertCommandEnded(await runJob({ ...env, ...more }), 0));
