@@ -38,7 +38,7 @@ annotations:
     - kind: changed
       description: The chart asks Argo CD to keep its PVC.
     - kind: changed
-      description: If NOSPACE begins during a run and remains, the run is repeated once.
+      description: If NOSPACE begins during a run and etcd stays nearly full, the run is repeated once.
     - kind: changed
       description: A run ends NOSPACE sooner. Between members, it waits until all have applied a new entry, instead of two seconds.
     - kind: changed
