@@ -38,6 +38,8 @@ annotations:
     - kind: changed
       description: The chart asks Argo CD to keep its PVC.
     - kind: changed
+      description: With backups on node disks, a failed backup and a warning about space name the node and its directory.
+    - kind: changed
       description: If NOSPACE begins during a run and etcd stays nearly full, the run is repeated once.
     - kind: changed
       description: A run ends NOSPACE sooner. Between members, it waits until all have applied a new entry, instead of two seconds.

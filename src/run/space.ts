@@ -130,6 +130,12 @@ function adviseOnRules({ config: { backup }, isRescue }: Target, { fitting }: Sp
 const isExpectedToFail = ({ free, needed, reserve, fitting }: Space): boolean =>
   free < (fitting === Infinity ? reserve.bytes : needed);
 
+/** A pod's path does not exist on its node, and the next run can be on another one. */
+export function describeStore({ store, config }: Pick<Target, 'store' | 'config'>): string {
+  const { node, hostPath } = config.backup;
+  return node && hostPath ? `${store.location} (in ${hostPath} on the node ${node})` : store.location;
+}
+
 function describeShortage(target: Target, space: Space, hasFailed = false): string {
   const { free, needed, neededAtMost, reserve, fitting } = space;
   const { last, ...others } = target.config.backup.keep;
@@ -141,8 +147,10 @@ function describeShortage(target: Target, space: Space, hasFailed = false): stri
     free < needed && needed < neededAtMost
       ? `about ${formatBytes(needed)}`
       : `up to ${formatBytes(neededAtMost)}`;
+  // The error of a failed backup begins with the node.
+  const where = hasFailed ? target.store.location : describeStore(target);
   return (
-    `${isCertain ? 'not' : 'possibly not'} enough space in ${target.store.location} for the next backup: ${formatBytes(free)} free, ${size} needed (${describeReserve(reserve)}). ` +
+    `${isCertain ? 'not' : 'possibly not'} enough space in ${where} for the next backup: ${formatBytes(free)} free, ${size} needed (${describeReserve(reserve)}). ` +
     (canKeepFewer ? adviseOnRules(target, space) : FREE_UP_SPACE)
   );
 }
@@ -165,7 +173,7 @@ export async function findSpaceWarning(target: Target): Promise<Diagnostic | und
   if (space.fitting >= (kept || space.backups.length + NOTICE_BACKUPS)) return undefined;
   return withCode(
     'store-full',
-    `${target.store.location} will fill up, and runs will then fail: it can keep ${pluralize(space.fitting, 'backup')}, but the ` +
+    `${describeStore(target)} will fill up, and runs will then fail: it can keep ${pluralize(space.fitting, 'backup')}, but the ` +
       `rules keep ${kept === 0 ? 'all' : `about ${kept}`} (${describeReserve(space.reserve)}). ${adviseOnRules(target, space)}`,
   );
 }

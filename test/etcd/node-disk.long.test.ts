@@ -96,6 +96,20 @@ describe("kubelet's disk", WITH_LOOP, () => {
       assert.ok((await disk.readFree()) >= threshold * disk.size);
     });
 
+  test("a warning and a failure name the node and its directory, and a volume's do not", async () => {
+    await using disk = await createExt4Disk(20 * GIB);
+    const env: Env = { ...(await createPod(disk)), NODE_NAME: 'cp-2' };
+    const { NODE_BACKUP_DIR = '', ...onVolume } = env;
+    await disk.leaveFree(0.15 * disk.size + dbSize / 2);
+    assertMentions((await run(env)).error, 'cp-2', NODE_BACKUP_DIR);
+    assert.doesNotMatch((await run(onVolume)).error ?? assert.fail('no error'), /cp-2/);
+    await disk.leaveFree(0.15 * disk.size + 3.5 * dbSize);
+    const { reports, error } = await runUntilFull(env, 5);
+    assert.ok(reports.length >= 2);
+    for (const text of [...reports.map(({ warnings }) => warnings[0]), error])
+      assertMentions(text, 'cp-2', NODE_BACKUP_DIR);
+  });
+
   test('the advised rules leave a margin for what the node writes meanwhile', async () => {
     await using etcd = await startCluster();
     await fill(etcd, { keys: 100, valueBytes: 100_000 });

@@ -23,7 +23,7 @@ import { type BackupGuarantee, findConfirmedSkip } from '../gate.ts';
 import type { BackupSource } from '../plan/backup.ts';
 import { describeComparison } from '../plan/health.ts';
 import type { StepResult } from '../plan/steps.ts';
-import { isStoreTight, makeRoom } from '../space.ts';
+import { describeStore, isStoreTight, makeRoom } from '../space.ts';
 import { OutvotedSource } from './backup/compare.ts';
 import { type LimitedRun, type TakenBackup, takeBackup } from './backup/take.ts';
 
@@ -141,7 +141,7 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
       'backup',
       // What is missing here is the store's directory or the unfinished upload, not a backup.
       code === 'backup-not-found' ? 'store-failed' : code,
-      `the backup of ${formatMember(best.member)} to ${run.store.location} failed: ${firstFailure}${why}. ${changes}`,
+      `the backup of ${formatMember(best.member)} to ${describeStore(run)} failed: ${firstFailure}${why}. ${changes}`,
       { cause: error },
     );
   }
