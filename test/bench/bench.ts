@@ -6,6 +6,7 @@ import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { benchApiRequests } from './api-requests.ts';
 import { type Bench, DATA_KINDS, type DataKind, printProgress } from './context.ts';
 import { benchOneMember, benchPlain, benchS3 } from './backups.ts';
+import { benchDrill } from './drill.ts';
 import { benchFleet } from './fleet.ts';
 import { benchFlood, benchFloodedRuns } from './flood.ts';
 import { benchGenerated } from './generated.ts';
@@ -67,6 +68,7 @@ const OTHERS: Record<string, (bench: Bench) => Promise<Row[]>> = {
   upload: benchUploads,
   restore: benchRestore,
   diagnosis: benchDiagnosis,
+  drill: benchDrill,
   'way-back': benchRecovery,
   start: benchStart,
   structure: benchStructure,
