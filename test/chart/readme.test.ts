@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -10,8 +9,7 @@ import { CHART, getCronJob, getEnv, getPod, render } from '../support/kubernetes
 import { read } from '../support/docs/pages.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { helmDocs } from '../support/tools/tools.ts';
-import { parseChanges, README_ARGS, findUndescribedValues } from '../../build/chart-docs.ts';
-import { REPOSITORY } from '../support/util/repository.ts';
+import { README_ARGS, findUndescribedValues } from '../../build/chart-docs.ts';
 
 test("the chart's README matches values.yaml", async () => {
   const generated = await runProgram(await helmDocs(), [...README_ARGS, '--dry-run']);
@@ -31,15 +29,6 @@ test("the chart's README starts with twelve values that exist, and stays short",
   assert.equal(names.length, 12);
   for (const name of names) assert.ok(readme.includes(`\n|${name}|`), name);
   assert.ok(Buffer.byteLength(readme) <= 18_000);
-});
-
-test('Chart.yaml has the changes of its version, and an icon that exists', () => {
-  const { version, icon, annotations } = parse(read('chart/Chart.yaml'));
-  const changes = parseChanges(read('CHANGELOG.md'), version);
-  assert.ok(changes.length > 0);
-  assert.deepEqual(parse(annotations['artifacthub.io/changes']), changes, 'npm run docs writes them');
-  const [, path = ''] = icon.split('https://raw.githubusercontent.com/etcd-upkeep/etcd-upkeep/main/');
-  assert.ok(existsSync(join(REPOSITORY, path)) && path.endsWith('.svg'), icon);
 });
 
 test("the main README's settings have the defaults of the chart and the job, and it stays short", async () => {

@@ -2,11 +2,13 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join, dirname, normalize } from 'node:path';
 import { test } from 'node:test';
+import { parse } from 'yaml';
 import { CODES, explainCode } from '../../../src/codes.ts';
 import { COMMANDS } from '../../../src/cli.ts';
 import { loadConfig } from '../../../src/config/config.ts';
 import { OWN_VARIABLES } from '../../../src/config/variables.ts';
 import { type EndSignal, toExitCode, Failure, type FailureKind, Interrupted } from '../../../src/errors.ts';
+import { parseChanges } from '../../../build/chart-docs.ts';
 import { formatCodesPage } from '../../../build/code-docs.ts';
 import packageJson from '../../../package.json' with { type: 'json' };
 import {
@@ -134,6 +136,15 @@ test('no command in a page, example or script downloads code from the repository
 test('the changelog has a section for only one version', () => {
   const changelog = read('CHANGELOG.md');
   assert.equal(changelog.match(/^## \[\d/gm)?.length, 1);
+});
+
+test('Chart.yaml has the changes of its version, and an icon that exists', () => {
+  const { version, icon, annotations } = parse(read('chart/Chart.yaml'));
+  const changes = parseChanges(read('CHANGELOG.md'), version);
+  assert.ok(changes.length > 0);
+  assert.deepEqual(parse(annotations['artifacthub.io/changes']), changes, 'npm run docs writes them');
+  const [, path = ''] = icon.split('https://raw.githubusercontent.com/etcd-upkeep/etcd-upkeep/main/');
+  assert.ok(existsSync(join(REPOSITORY, path)) && path.endsWith('.svg'), icon);
 });
 
 test('docs/codes.md has every code as npm run docs writes it', () => {
