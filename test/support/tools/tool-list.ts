@@ -59,10 +59,10 @@ export const ETCD_3_3: Tool = {
   conda: 'etcd',
 };
 
-/** etcd's API on SQL. In this version, its SQLite driver builds without cgo. */
+/** etcd's API on SQL. In this version, its SQLite driver builds without cgo. Its patches can require the very newest Go. */
 export const KINE: Tool = {
   name: 'kine',
-  version: '0.17',
+  version: '0.17.6',
   versionArgs: [],
   package: 'github.com/k3s-io/kine',
   takes: '5 minutes',
