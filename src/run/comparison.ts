@@ -15,9 +15,8 @@ export async function compareBeforeBackup(run: Run): Promise<void> {
   if (!isDeferred(run.cluster.hashes)) return;
   const source = run.plan.sources[0]?.member;
   await streamMissing(run, run.cluster, source?.id);
-  if (source === undefined) await comparison.finish();
-  // HashKV of a file that no stream has loaded is slow. The backup loads its source's.
-  else if (!isWorthStreaming(run.cluster)) comparison.startHashKV(source.id);
+  // HashKV of files that no stream has loaded is slow, and must not use up BACKUP_TIMEOUT.
+  if (source === undefined || !isWorthStreaming(run.cluster)) await comparison.finish();
 }
 
 /** Compares the current data if the plan expected no change, and a step needs one after all. */

@@ -31,7 +31,6 @@ import {
 } from '../support/run/comparison.ts';
 import { putLock } from '../support/run/lock.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
-import { waitUntil } from '../support/util/wait.ts';
 
 // How members with a large database are compared, and what that costs. Each test continues with the state that the previous one
 // has left.
@@ -218,29 +217,4 @@ test('at NOSPACE, HashKV compares the members, and only the backup is transferre
   const status = await observe('status', {}, 5);
   assert.deepEqual([status.method, status.streams], ['hashkv', NONE]);
   assertSteps(await assertCompared('run', {}, 'hashkv', ONE, EACH), { disarm: 'done' });
-});
-
-test('at NOSPACE, a source that differs from the majority is replaced', async () => {
-  await setAlarm(cluster, 'NOSPACE');
-  // One of the followers is the preferred source.
-  for (const member of await cluster.followers()) {
-    await using _ = await changeValue(member);
-    const run = await observe('run', DEFRAGMENTS, 5);
-    assertUnchanged(run, 'members-differ');
-    assert.notEqual(run.report.backup?.member.id, member.id);
-  }
-});
-
-test('at NOSPACE, a hash that outlasts BACKUP_TIMEOUT costs neither the backup nor the comparison', async () => {
-  await using store = await scratchFolder('store');
-  const leader = await cluster.leader();
-  await using _ = await changeValue(leader);
-  const isPublished = () => readSingleBackup(store.path).then(Boolean, () => false);
-  proxied.proxy(leader.id).before('Maintenance/HashKV', async () => {
-    await waitUntil('the backup is published', isPublished, 60_000);
-  });
-  const env = { ...PROXIED, ...DEFRAGMENTS, BACKUP_STORE: store.path, BACKUP_TIMEOUT: '20s' };
-  const run = await observe('run', env, 5);
-  assertUnchanged(run, 'members-differ');
-  assertSteps(run.report, { backup: 'done', prune: 'refused' });
 });

@@ -1,5 +1,4 @@
 import { createDigestReader, type StreamedDigest } from '../../bolt/digest.ts';
-import { withAbort } from '../../util/async.ts';
 import { collectGarbage } from '../../util/node-workarounds/garbage.ts';
 import { accessDeniedError, toEtcdError } from '../errors.ts';
 import { isRunInProgress } from '../lock/lock.ts';
@@ -78,7 +77,6 @@ export class Comparison {
   readonly #digests = new Map<string, MemberDigest>();
   readonly #onChange: ((cluster: ClusterStatus) => void) | undefined;
   #cluster: ClusterStatus;
-  #early: Promise<HashAgreement> | undefined;
 
   constructor(client: ClusterClient, cluster: ClusterStatus, onChange?: (cluster: ClusterStatus) => void) {
     this.#onChange = onChange;
@@ -126,27 +124,13 @@ export class Comparison {
     return digest.kind;
   }
 
-  /** Starts HashKV on the other members, one at a time, so that it runs during the backup of this one. `finish` uses the result. */
-  startHashKV(exceptId: string): void {
-    const others = this.listMissing().filter(({ id }) => id !== exceptId);
-    this.#early = compareByHashKV(this.#client, others, this.revision);
-    this.#early.catch(() => undefined); // thrown by `finish`
-  }
-
-  /** Waits for the end of `startHashKV`, until which a member may not respond. @returns false if the limit came first */
-  async awaitHashKV(limit = new AbortController().signal): Promise<boolean> {
-    if (this.#early === undefined) return true;
-    return withAbort(Promise.allSettled([this.#early]), limit).then(Boolean, () => false);
-  }
-
   /**
    * Compares the digests of the members that are not damaged. If one is missing or differs, as after a compaction between two
    * streams, HashKV decides. The streams have loaded the files by then.
    * @param revision for HashKV
-   * @param limit ends HashKV early. The members are then not comparable, or still deferred if `startHashKV` has not ended
+   * @param limit ends HashKV early. The members are then not comparable
    */
   async finish(revision = this.revision, limit?: AbortSignal): Promise<void> {
-    if (!(await this.awaitHashKV(limit))) return;
     const { damaged } = this.#cluster;
     const intact = listRespondingVoters(this.#cluster).filter(({ id }) => damaged?.[id] === undefined);
     const digests = intact.map(({ id }) => {
@@ -157,14 +141,8 @@ export class Comparison {
         { hash: digest.hash, revision: this.revision, compactRevision: digest.compactRevision },
       ] as const;
     });
-    const early = await this.#early;
-    const known = early && 'byMember' in early ? early.byMember : {};
-    // A member that has timed out is still computing its hash.
     const hashes =
-      early?.kind === 'not-comparable'
-        ? early
-        : (findAgreement('snapshots', digests) ??
-          (await compareByHashKV(this.#client, intact, revision, limit, known)));
+      findAgreement('snapshots', digests) ?? (await compareByHashKV(this.#client, intact, revision, limit));
     this.#update({ hashes: damaged && hashes.kind === 'agreed' ? DAMAGED : hashes });
     this.hasFinished = true;
   }

@@ -19,7 +19,6 @@ const CURRENT_REVISION = 0;
  * Hashes the members one after another.
  * @param firstRevision a newer one is used if a member does not have it
  * @param limit ends the comparison before the members' own timeouts
- * @param known hashes that need not be requested again, if they are of the first revision
  * @throws Failure `configuration` if etcd refuses the permission
  */
 export async function compareByHashKV(
@@ -27,14 +26,12 @@ export async function compareByHashKV(
   voters: readonly Member[],
   firstRevision = findLowestRevision(voters),
   limit = new AbortController().signal,
-  known: Hashes = {},
 ): Promise<HashAgreement> {
   let compacted: number | undefined;
   const attempt = async (count: number): Promise<Hashes> => {
     const revision = count === 1 ? firstRevision : await readCommonRevision(client, voters, limit);
     try {
-      const at = revision === compacted ? CURRENT_REVISION : revision;
-      return await hashAll(client, voters, at, limit, count === 1 ? known : {});
+      return await hashAll(client, voters, revision === compacted ? CURRENT_REVISION : revision, limit);
     } catch (error) {
       if (error instanceof EtcdError && error.code === 'compacted') compacted = revision;
       throw error;
@@ -74,14 +71,11 @@ async function hashAll(
   voters: readonly Member[],
   revision: number,
   limit: AbortSignal,
-  known: Hashes,
 ): Promise<Hashes> {
   const hashes: Hashes = {};
   for (const member of voters) {
     const connection = client.connections.get(member.id);
-    const hash = known[member.id];
-    if (hash?.revision === revision) hashes[member.id] = hash;
-    else if (connection !== undefined)
+    if (connection !== undefined)
       hashes[member.id] = await readMemberHash(member, connection, revision, limit);
   }
   const compactRevisions = new Set(Object.values(hashes).map((it) => it.compactRevision));

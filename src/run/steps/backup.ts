@@ -14,7 +14,7 @@ import {
   withCode,
 } from '../../errors.ts';
 import { accessDeniedError, EtcdError } from '../../etcd/errors.ts';
-import { formatMember, isDeferred, type Member } from '../../etcd/types.ts';
+import { formatMember, type Member } from '../../etcd/types.ts';
 import { isStoreError } from '../../storage/store.ts';
 import { pause, withAbort } from '../../util/async.ts';
 import { pluralize, toMegabytesPerSecond } from '../../util/format.ts';
@@ -46,8 +46,6 @@ export async function backUp(run: Run): Promise<BackupResult> {
   const [best] = run.plan.sources;
   if (best === undefined) throw new Failure('unreachable', 'etcd-unreachable', reason);
   const { source, backup, times, losses } = await backUpWithTimeout(run, best);
-  // At NOSPACE, HashKV can take longer than the backup may wait for it.
-  if (isDeferred(run.cluster.hashes)) await run.comparison.finish();
   const { name, member, revision, raw, stored, usage } = backup.manifest;
   const place = locateOnNode(run, name);
   recorder.record({
@@ -122,7 +120,6 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
       return await backUpFrom(limited, best);
     } catch (error) {
       if (signal.aborted || !isFaultOfMember(error)) throw error;
-      await run.comparison.awaitHashKV(signal);
       const next = run.plan.sources.find(({ member }) => member.id !== best.member.id) ?? best;
       firstFailure = `${formatError(error)}. The second attempt, from ${formatMember(next.member)}: `;
       warnOfSecondAttempt(run, best.member, next.member, toDiagnostic(error));
