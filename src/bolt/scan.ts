@@ -32,6 +32,7 @@ export function createScanner<V extends EntryVisitor>(createVisitor: (meta: Meta
       const checked = structure.check();
       if (checked.kind === 'damaged') return { kind: 'damaged', damage: describeDamage(checked.damage) };
       if (checked.kind !== 'intact') return { kind: 'unknown' };
+      if (checked.structure.loss) return { kind: 'damaged', damage: checked.structure.loss };
       const visitor = leaves?.getVisitor(checked.structure.leaves);
       return visitor ? { kind: 'scanned', structure: checked.structure, visitor } : { kind: 'unknown' };
     },

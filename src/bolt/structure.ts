@@ -41,6 +41,11 @@ export interface Structure {
   compactRevision: number;
   /** The revision of a compaction that has not finished; undefined if there is none. */
   compactingTo?: number;
+  /**
+   * Describes a gap in the history after the last compaction: the file has lost pages, although etcd starts on it. A member with
+   * such a file is damaged, but a backup of it can still be restored.
+   */
+  loss?: string;
   /** The last entry of the raft log that is in the file; 0 if the file does not say. */
   consistentIndex: number;
   /** The number of leases, and the size of their pages. */
@@ -161,6 +166,9 @@ function checkBuckets(meta: Meta, buckets: ReadonlyMap<string, Bucket>, usedPage
       revision: Math.max(1, keySpace.lastRevision, finished, scheduled),
       compactRevision: finished,
       ...(scheduled > finished && { compactingTo: scheduled }),
+      ...(keySpace.lastGap > Math.max(0, finished, scheduled) && {
+        loss: `revision ${keySpace.lastGap} is missing, although it was not compacted`,
+      }),
       consistentIndex: Number(consistentIndex?.readBigUInt64BE() ?? 0),
       leases: measureLeases(meta, buckets.get('lease')),
       memberIds: ['members', 'members_removed'].flatMap((name) => [

@@ -149,6 +149,7 @@ export async function verifyBackup(
     ...(sink && { sink }),
   });
   if (checkStructure && structure === undefined) source.context.note(`${name}: ${STRUCTURE_NOT_CHECKED}`);
+  if (structure?.loss) source.context.note(`${name}: its member had lost data: ${structure.loss}`);
   return structure !== undefined;
 }
 

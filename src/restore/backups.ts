@@ -34,10 +34,12 @@ export interface RestorableBackup extends ListedBackup {
   isAfterLoss?: boolean;
 }
 
-interface ListedBackup {
+export interface ListedBackup {
   name: string;
   takenAt: string;
   revision: number;
+  /** The Raft index that its member had applied before the snapshot. */
+  appliedIndex: number;
   clusterId: string;
   /** The member that sent the snapshot. */
   memberId: string;
@@ -95,6 +97,10 @@ export async function listRestorableBackups(
   }));
 }
 
+/** Like `listRestorableBackups`, without looking for a loss of data. */
+export const listBackups = async (context: CommandContext): Promise<ListedBackup[]> =>
+  readBackups(await searchStores(loadStoreSettings(context.env), context), context);
+
 const describeChoice = (held: string, newest: string): string =>
   `no backup is the default: applications were deleted after ${held}, which is over a week older than the newest backup. ` +
   `If that was on purpose, or has been repaired, choose the newest: ${newest}`;
@@ -124,12 +130,13 @@ async function readBackups(
           unread,
         )) {
           if (!one.ok) continue;
-          const { name, startedAt: takenAt, revision, cluster, member, raw } = one.manifest;
+          const { name, startedAt: takenAt, revision, raftAppliedIndex, cluster, member, raw } = one.manifest;
           const bytes = raw.size + TRAILER_BYTES;
           found.set(name, {
             name,
             takenAt,
             revision,
+            appliedIndex: raftAppliedIndex,
             clusterId: cluster.id,
             memberId: member.id,
             store: which,

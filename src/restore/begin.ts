@@ -58,6 +58,7 @@ import {
 } from './preflight/diagnose.ts';
 import { examineCluster, refuseEndedOutage } from './preflight/examine.ts';
 import { planFiles, unpackFiles } from './preflight/files.ts';
+import { examineOwnData } from './preflight/own-data.ts';
 import { proposeRemedy, type Remedy } from './preflight/remedy.ts';
 import { findSnapshotOnNode, selectBackup, type Snapshot } from './source.ts';
 import type { Target } from './target.ts';
@@ -217,7 +218,9 @@ async function planRecovery(
   const { data, work } = target;
   const now = new Date();
   const own =
-    given.proposedData ?? diagnosis.outage?.own ?? (await findRecoverableData(target, diagnosis.isHealthy));
+    given.proposedData ??
+    diagnosis.outage?.own ??
+    (await examineOwnData(target, context, diagnosis.isHealthy));
   if (typeof own === 'string') throw unrecoverableError(target, own, 'Use another member, or a backup');
   // The flag promises the writes in the WAL. Only a proposal, which has compared the backups, leaves them out.
   const found = diagnosis.own.data;

@@ -25,7 +25,7 @@ import {
 } from './page-index.ts';
 import { readPage } from './page-reader.ts';
 import { type FreePages, isFree } from './pages.ts';
-import { compareRevisions } from './values.ts';
+import { compareRevisions, getSubRevision } from './values.ts';
 
 // Walks from the root through the pages that are in use, and through etcd's buckets.
 
@@ -64,6 +64,8 @@ export interface Bucket {
   leaves: Uint32Array;
   /** The newest revision in the bucket; 0 if there is none. */
   lastRevision: number;
+  /** The newest revision that is missing between two leaves, as a whole or in part; 0 if there is none. */
+  lastGap: number;
   /** The values of etcd's bucket `meta` that are used, and an empty value for each member ID. */
   values: ReadonlyMap<string, Buffer>;
   /** The page of an inline bucket, which lies within its parent's page. */
@@ -125,7 +127,7 @@ function readLeaves(tree: Tree, bucket: string, root: number): Result<Bucket> {
   const isKeySpace = bucket === 'key';
   const leaves = new Uint32Array(isKeySpace ? tree.pages : 0);
   const values = new Map<string, Buffer>();
-  let [keys, leafPages, lastRevision, leafCount] = [0, 0, 0, 0];
+  let [keys, leafPages, lastRevision, lastGap, leafCount] = [0, 0, 0, 0, 0];
   let unreadable: Damage | undefined;
   const damage = walk(tree, root, (page, text) => {
     keys += counts[page] ?? 0;
@@ -133,6 +135,7 @@ function readLeaves(tree: Tree, bucket: string, root: number): Result<Bucket> {
     const code = findUnreadable(bucket, kinds[page], text);
     if (code !== undefined) unreadable ??= { page, code };
     else if (isKeySpace) {
+      lastGap = findGap(tree.index, leaves[leafCount - 1], page) ?? lastGap;
       leaves[leafCount] = page;
       leafCount += 1;
       lastRevision = lastMains[page] ?? 0;
@@ -140,7 +143,23 @@ function readLeaves(tree: Tree, bucket: string, root: number): Result<Bucket> {
   });
   const first = damage ?? unreadable;
   if (first !== undefined) return toDamageResult({ bucket, ...first });
-  return { ok: true, value: { keys, leafPages, leaves: leaves.slice(0, leafCount), lastRevision, values } };
+  return {
+    ok: true,
+    value: { keys, leafPages, leaves: leaves.slice(0, leafCount), lastRevision, lastGap, values },
+  };
+}
+
+/**
+ * etcd numbers its transactions from 2, and the changes in each of them from 0.
+ * @returns the newest revision that is missing between a leaf and the previous one
+ */
+function findGap(index: PageIndex, previous: number | undefined, page: number): number | undefined {
+  const [main = 0, suffix = 0] = [index.firstMains[page], index.firstSuffixes[page]];
+  const [lastMain = 0, lastSuffix = 0] =
+    previous === undefined ? [1, 0] : [index.lastMains[previous], index.lastSuffixes[previous]];
+  const sub = getSubRevision({ main, suffix });
+  if (sub === 0) return main > lastMain + 1 ? main - 1 : undefined;
+  return main === lastMain && sub === getSubRevision({ main, suffix: lastSuffix }) + 1 ? undefined : main;
 }
 
 /** Returns the damage that would crash etcd when it reads this leaf of the bucket. */

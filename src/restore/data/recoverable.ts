@@ -105,6 +105,7 @@ async function checkStructure(path: string, signal: AbortSignal): Promise<void> 
   }
   const checked = reader.check();
   if (checked.kind === 'damaged') throw new NotADatabase(describeDamage(checked.damage));
+  if (checked.kind === 'intact' && checked.structure.loss) throw new NotADatabase(checked.structure.loss);
 }
 
 /** etcd applies the WAL from its newest snapshot, which must not be newer than the database. An earlier one works too. */

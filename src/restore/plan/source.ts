@@ -1,5 +1,5 @@
 import { formatWhen } from '../../util/format.ts';
-import type { RestorableBackup } from '../backups.ts';
+import type { ListedBackup, RestorableBackup } from '../backups.ts';
 import type { OwnData, RecoverableData } from '../data/member-data.ts';
 import {
   countPendingEntries,
@@ -41,6 +41,20 @@ export function chooseSource({ own, best, backups }: Sources, isStalled = false)
   if (!isNewer) return 'backup';
   if (data?.wal) return ownRevision >= peerRevision ? 'member' : 'peer';
   return ownRevision > peerRevision || (isStalled && ownRevision === peerRevision) ? 'database' : 'peer';
+}
+
+/**
+ * Says why a database is damaged if it has applied more entries than its cluster's newest backup, and has a lower revision.
+ * Older backups do not count: a cluster that was created again can have the same ID, and its indexes start again.
+ * @param backups newest first
+ */
+export function findLostWrites(own: RecoverableData, backups: readonly ListedBackup[]): string | undefined {
+  const newest = backups.find(({ clusterId, memberId }) =>
+    own.clusterId === undefined ? own.members.some(({ id }) => id === memberId) : clusterId === own.clusterId,
+  );
+  if (newest === undefined || own.appliedIndex <= newest.appliedIndex || own.revision >= newest.revision)
+    return undefined;
+  return `its database is damaged (it is newer than the backup ${newest.name}, but has revision ${own.revision} instead of at least ${newest.revision})`;
 }
 
 const isCorrupt = ({ alarms, memberId }: RecoverableData): boolean =>

@@ -33,6 +33,7 @@ import {
 import { listRestorableBackups } from '../backups.ts';
 import type { Target } from '../target.ts';
 import { checkCertificates } from './certificates.ts';
+import { examineOwnData } from './own-data.ts';
 
 /** Reads this member's data, and probes its peers. It changes nothing. @param given Replaces the search for peers. */
 export async function diagnose(target: Target, given?: readonly Peer[]): Promise<Diagnosis> {
@@ -104,8 +105,9 @@ export async function checkForNewerData(
 export async function examineOutage(
   target: Target,
   diagnosis: Diagnosis,
-  { replaceHealthy }: RestoreArguments,
+  { replaceHealthy, join: joins }: RestoreArguments,
   earlierLine: string,
+  context: CommandContext,
 ): Promise<Diagnosis> {
   const { dataDir, unit, isUnprovisioned } = target.member;
   const { failure, detail } = diagnosis.probe;
@@ -121,7 +123,8 @@ export async function examineOutage(
   if (failure !== 'closed') return diagnosis;
 
   const fatalLine = earlierLine || (await findFatalLine(target));
-  const own = await findRecoverableData(target);
+  // A join discards the data anyway, so it does not wait for a store.
+  const own = await (joins ? findRecoverableData(target) : examineOwnData(target, context));
   const text = describeOutage(diagnosis, { own, dataDir, log: locateLog('etcd', unit), fatalLine });
   return { ...diagnosis, outage: { own, text } };
 }

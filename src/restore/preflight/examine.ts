@@ -34,7 +34,7 @@ export async function examineCluster(
   const fatalLine = await findFatalLine(target);
   let diagnosis = await diagnose(target, ticket ? parseInitialCluster(ticket.initialCluster) : named);
   if (isBare) diagnosis = await addUnlistedPeers(target, diagnosis);
-  diagnosis = await examineOutage(target, diagnosis, given, fatalLine);
+  diagnosis = await examineOutage(target, diagnosis, given, fatalLine, context);
   const mayAdviseJoin = isBare || !(given.join || ticket || given.replaceHealthy);
   return mayAdviseJoin ? checkForNewerData(target, diagnosis, context) : diagnosis;
 }

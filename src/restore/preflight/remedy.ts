@@ -13,7 +13,6 @@ import {
 import { listRestorableBackups, type RestorableBackup } from '../backups.ts';
 import type { Target } from '../target.ts';
 import type { OwnData } from '../data/member-data.ts';
-import { findRecoverableData } from '../data/recoverable.ts';
 import {
   chooseSource,
   describeAlternative,
@@ -23,6 +22,7 @@ import {
 } from '../plan/source.ts';
 import { adviseOnDataDir } from '../plan/outage.ts';
 import { findReasonToLeave, isClusterStalled, readPeerRevisions } from './diagnose.ts';
+import { examineOwnData } from './own-data.ts';
 import { pickFromList } from './pick-backup.ts';
 
 /** The arguments that carry out a remedy. */
@@ -77,7 +77,7 @@ async function proposeSource(
   context: CommandContext,
 ): Promise<Remedy> {
   const { print } = context;
-  const own = diagnosis.outage?.own ?? (await findRecoverableData(target));
+  const own = diagnosis.outage?.own ?? (await examineOwnData(target, context));
   print(describeOwnData(diagnosis, own));
   const sources = await gatherSources(target, diagnosis, own, context);
   const source = chooseSource(sources, isStalled);

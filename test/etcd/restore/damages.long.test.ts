@@ -41,6 +41,12 @@ const ROWS: [(keyof typeof DAMAGES)[], typeof ALL, typeof ALL?][] = [
   [['first WAL segment missing', '.snap cut short'], DATABASE, ALL],
   [['first WAL segment missing', '.snap altered', 'db stale'], EARLIER, ALL],
 ];
+/** etcd starts on these, and serves only a part of its keys. */
+const LOST_PAGES = [
+  'db without its first page',
+  'db without pages in the middle',
+  'db without its last pages',
+] as const;
 const PAGES = 6;
 
 const readPage = (bytes: Buffer, page: number) => bytes.subarray(page * PAGE_BYTES, (page + 1) * PAGE_BYTES);
@@ -82,6 +88,15 @@ describe('the first proposal after a power cut', { concurrency: true }, () => {
           );
           assert.deepEqual({ source, writes }, version === '3.7' ? newest : usual);
           assert.equal(looksIntact, verdict === 'works');
+        });
+
+      for (const name of LOST_PAGES)
+        await t.test(`${version}: ${name}`, async () => {
+          assert.partialDeepStrictEqual(await recover(cut, [DAMAGES[name]]), {
+            ...BACKUP,
+            verdict: 'works',
+            looksIntact: false,
+          });
         });
 
       for (let position = 0; position < PAGES; position += 1)

@@ -33,6 +33,14 @@ test('damaged files are refused before anything stops, and a backup can be plann
   }
 });
 
+test('a database that has lost pages is damaged, although etcd starts on it', async () => {
+  for (const name of ['db without pages in the middle', 'db without its last pages'] as const) {
+    await reset(DAMAGES[name]);
+    await failOn(node, 4, 'database-damaged', '--from-member', '--yes');
+    assert.ok(!(await showPlan()).includes(LOOKS_INTACT));
+  }
+});
+
 test('--from-member does not fall back to an old .snap.db by itself', async () => {
   await reset(DAMAGES['db with a page referenced twice'], async (member, earlier) => {
     await copyFile(join(earlier, 'snap/db'), join(member, 'snap/0000000000000080.snap.db'));

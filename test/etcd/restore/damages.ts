@@ -14,6 +14,7 @@ import {
 import { join } from 'node:path';
 import { openDatabase } from '../../../src/bolt/database.ts';
 import { BRANCH_PAGE } from '../../../src/bolt/file/layout.ts';
+import { dropKeyPages } from '../../support/etcd/lost-data.ts';
 
 /** What a power cut can do to the directory `member`. `earlier` is an older copy of it. */
 export type Damage = (member: string, earlier: string) => Promise<unknown>;
@@ -57,6 +58,12 @@ const replaceChild =
     });
   };
 
+/** Rewrites the root page of the keys without some of its children, as an older version of it would be. */
+const dropChildren =
+  (keep: (position: number, count: number) => boolean): Damage =>
+  (member) =>
+    dropKeyPages(db(member), keep);
+
 export const DAMAGES = {
   'db missing': (member) => rm(db(member)),
   'db empty': (member) => truncate(db(member)),
@@ -64,6 +71,9 @@ export const DAMAGES = {
   'db stale': (member, earlier) => copyFile(db(earlier), db(member)),
   'db with a page referenced twice': replaceChild(1, (bytes, root) => bytes.readBigUInt64LE(root + 24)),
   'db with a cycle': replaceChild(-1, (bytes, root) => bytes.readBigUInt64LE(root)),
+  'db without pages in the middle': dropChildren((position, count) => position < 2 || position > count / 2),
+  'db without its first page': dropChildren((position) => position > 0),
+  'db without its last pages': dropChildren((position) => position < 2),
   'db with an altered meta page': (member) => editFile(db(member), (bytes) => flip(bytes, 40)),
   async 'db received, but not installed'(member, earlier) {
     const newest = (await listFiles(member, '.snap')).at(-1) ?? assert.fail();

@@ -35,12 +35,11 @@ interface Origin {
  */
 export function createContentsChecker(source: Source, origin: Origin) {
   const { comparison, config, member, recorder } = source;
-  const verifier = config.backup.checkStructure
-    ? createStructureVerifier((damage) => {
-        comparison.add(member, { kind: 'damaged', damage });
-        return damagedDatabaseError(member, damage);
-      })
-    : undefined;
+  const recordDamage = (damage: string): WrongSnapshot => {
+    comparison.add(member, { kind: 'damaged', damage });
+    return damagedDatabaseError(member, damage);
+  };
+  const verifier = config.backup.checkStructure ? createStructureVerifier(recordDamage) : undefined;
   let keys: ReturnType<typeof createKeysChecker> | undefined;
   return {
     onStreamed: (chunk: BorrowedChunk): void => verifier?.add(chunk),
@@ -52,6 +51,7 @@ export function createContentsChecker(source: Source, origin: Origin) {
       if (verifier === undefined) return;
       const structure = verifier.getStructure();
       if (structure === undefined) return recorder.warn('analysis-skipped', STRUCTURE_NOT_CHECKED);
+      if (structure.loss) throw recordDamage(structure.loss);
       if (structure.revision < origin.revision) throw staleSnapshotError(member, structure, origin);
       collectGarbage(); // otherwise the page index stays until long after the key counters have been allocated
       keys = createKeysChecker(source, origin, structure);
