@@ -93,7 +93,16 @@ export type HashAgreement =
     }
   | {
       kind: 'mismatch';
+      method?: 'snapshots';
       byMember: Readonly<Record<string, HashKV>>;
+      majority: readonly string[];
+      message: string;
+    }
+  | {
+      kind: 'mismatch';
+      method: 'revisions';
+      byMember: Readonly<Record<string, Pick<HashKV, 'revision'>>>;
+      /** The members that are not behind, however few they are. */
       majority: readonly string[];
       message: string;
     }

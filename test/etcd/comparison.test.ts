@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { TRAILER_BYTES } from '../../src/backup/verify.ts';
 import { createDigestReader } from '../../src/bolt/digest.ts';
 import { readSingleBackup } from '../support/backups/stored-backup.ts';
@@ -217,4 +218,51 @@ test('at NOSPACE, HashKV compares the members, and only the backup is transferre
   const status = await observe('status', {}, 5);
   assert.deepEqual([status.method, status.streams], ['hashkv', NONE]);
   assertSteps(await assertCompared('run', {}, 'hashkv', ONE, EACH), { disarm: 'done' });
+});
+
+test('at NOSPACE, a source that differs from the majority is not backed up', async () => {
+  await setAlarm(cluster, 'NOSPACE');
+  // One of the followers is the preferred source.
+  for (const member of await cluster.followers()) {
+    await using _ = await changeValue(member);
+    const run = await observe('run', DEFRAGMENTS, 5);
+    assertUnchanged(run, 'members-differ');
+    assert.notEqual(run.report.backup?.member.id, member.id);
+  }
+});
+
+test('at NOSPACE, a difference is not forgotten if the source fails during the backup', async () => {
+  const [odd = assert.fail(), source = assert.fail()] = await cluster.followers();
+  await using _ = await changeValue(odd);
+  const proxy = proxied.proxy(source.id);
+  proxy.before(SNAPSHOT, () => {
+    proxy.before('Maintenance/HashKV', () => 'cancel');
+    return 'cancel';
+  });
+  const run = await observe('run', { ...PROXIED, ...DEFRAGMENTS }, 5);
+  assertUnchanged(run, 'members-differ');
+  assertSteps(run.report, { backup: 'done', prune: 'refused' });
+  assert.notEqual(run.report.backup?.member.id, odd.id);
+});
+
+test('at NOSPACE, a hash that takes longer than BACKUP_TIMEOUT leaves the backup and the pruning their time', async () => {
+  proxied.proxy((await cluster.leader()).id).before('Maintenance/HashKV', () => sleep(11_000));
+  const { report, method } = await observe('run', {
+    ...PROXIED,
+    BACKUP_TIMEOUT: '10s',
+    BACKUP_KEEP_LAST: '1',
+  });
+  assert.equal(method, 'hashkv');
+  assertSteps(report, { backup: 'done', prune: 'done', disarm: 'done' });
+});
+
+test('if HashKV fails, snapshots that differ decide', async () => {
+  proxied.before('Maintenance/HashKV', () => 'cancel');
+  for (const member of await cluster.followers()) {
+    await using _ = await changeValue(member);
+    const run = await observe('run', { ...PROXIED, ...DEFRAGMENTS }, 5);
+    assertUnchanged(run, 'members-differ');
+    assert.deepEqual([run.method, run.report.steps.prune.status], ['snapshots', 'refused']);
+    assert.notEqual(run.report.backup?.member.id, member.id);
+  }
 });

@@ -15,7 +15,8 @@ import {
 } from '../types.ts';
 import { readCompactionHash } from './agreement.ts';
 import { type ClusterClient, toIdentity } from './discover.ts';
-import { compareByHashKV, findLowestRevision } from './hashkv.ts';
+import { compareByHashKV, findLowestRevision, groupByHash } from './hashkv.ts';
+import { compareRevisions } from './revisions.ts';
 
 // Compares the data of the voting members. HashKV blocks a member's writes, for many seconds if its file is not in the page cache,
 // and it crashes a member whose file is damaged. So for a large database it is the last resort.
@@ -32,12 +33,14 @@ const DEFERRED: HashAgreement = {
  */
 export async function compareQuickly(
   client: ClusterClient,
-  membership: Membership,
+  membership: Membership & Pick<ClusterStatus, 'compactRevision'>,
   consistencyCheck: boolean,
 ): Promise<HashAgreement> {
   if (!consistencyCheck) return { kind: 'not-checked', message: 'CONSISTENCY_CHECK is false' };
   if (getVoters(membership).length === 1)
     return { kind: 'not-checked', message: 'there is only one voting member' };
+  const mismatch = await compareRevisions(client, membership, membership.compactRevision);
+  if (mismatch !== undefined) return mismatch;
   const voters = listRespondingVoters(membership);
   if (voters.every(({ status }) => (status?.dbSizeInUse ?? 0) < SMALL_DATABASE_BYTES))
     return compareByHashKV(client, voters);
@@ -54,15 +57,25 @@ const listRespondingVoters = ({ members, leaderId }: Membership): Member[] =>
     .filter(({ status }) => status !== undefined)
     .toSorted((a, b) => Number(a.id === leaderId) - Number(b.id === leaderId));
 
+type MemberHashes = readonly (readonly [memberId: string, hash: HashKV | undefined])[];
+
+const listKnown = (hashes: MemberHashes): (readonly [string, HashKV])[] =>
+  hashes.flatMap(([id, hash]) => (hash ? [[id, hash] as const] : []));
+
 /** @returns undefined unless every member has a hash, and all are equal */
-function findAgreement(
-  method: 'snapshots' | 'compaction',
-  hashes: readonly (readonly [memberId: string, hash: HashKV | undefined])[],
-): HashAgreement | undefined {
-  const known = hashes.flatMap(([id, hash]) => (hash ? [[id, hash] as const] : []));
+function findAgreement(method: 'snapshots' | 'compaction', hashes: MemberHashes): HashAgreement | undefined {
+  const known = listKnown(hashes);
   const distinct = new Set(known.map(([, it]) => `${it.hash} ${it.revision} ${it.compactRevision}`));
   const isAgreed = known.length === hashes.length && distinct.size === 1;
   return isAgreed ? { kind: 'agreed', method, byMember: Object.fromEntries(known) } : undefined;
+}
+
+/** For digests that HashKV could not confirm. @returns undefined unless they differ after the same compaction */
+function findDifference(voters: readonly Member[], digests: MemberHashes): HashAgreement | undefined {
+  const known = listKnown(digests);
+  if (new Set(known.map(([, { compactRevision }]) => compactRevision)).size > 1) return undefined;
+  const result = groupByHash(voters, Object.fromEntries(known));
+  return result.kind === 'mismatch' ? { ...result, method: 'snapshots' } : undefined;
 }
 
 type MemberDigest = SnapshotScan<StreamedDigest>;
@@ -141,8 +154,9 @@ export class Comparison {
         { hash: digest.hash, revision: this.revision, compactRevision: digest.compactRevision },
       ] as const;
     });
-    const hashes =
+    let hashes =
       findAgreement('snapshots', digests) ?? (await compareByHashKV(this.#client, intact, revision, limit));
+    if (hashes.kind === 'not-comparable') hashes = findDifference(intact, digests) ?? hashes;
     this.#update({ hashes: damaged && hashes.kind === 'agreed' ? DAMAGED : hashes });
     this.hasFinished = true;
   }

@@ -38,7 +38,7 @@ export async function compareByHashKV(
     }
   };
   try {
-    return compare(voters, await retry(attempt, { attempts: MAX_ATTEMPTS, shouldRetry: isRetried }));
+    return groupByHash(voters, await retry(attempt, { attempts: MAX_ATTEMPTS, shouldRetry: isRetried }));
   } catch (error) {
     const { message } = toEtcdError(error);
     return { kind: 'not-comparable', message: `the members' hashes could not be compared: ${message}` };
@@ -119,7 +119,10 @@ async function readCommonRevision(
   return Math.min(...results.flatMap((one) => (one.status === 'fulfilled' ? one.value.revision : [])));
 }
 
-function compare(voters: readonly Member[], byMember: Hashes): HashAgreement {
+export function groupByHash(
+  voters: readonly Member[],
+  byMember: Hashes,
+): Exclude<HashAgreement, { method: 'revisions' }> {
   const hashed = voters.filter(({ id }) => id in byMember);
   const groups = Map.groupBy(hashed, ({ id }) => byMember[id]?.hash);
   if (groups.size <= 1) return { kind: 'agreed', byMember };

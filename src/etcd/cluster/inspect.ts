@@ -55,7 +55,7 @@ export async function inspect(
       : client.connections.get(findSource(membership)?.id ?? '');
   const lineage = source && (await readRestoreKeys(client, membership, warnings));
   const pauses = source ? await readPauses(source) : [];
-  const hashes = await compareQuickly(client, membership, consistencyCheck);
+  const hashes = await compareQuickly(client, { ...membership, ...compaction }, consistencyCheck);
   // With a leader, the request for the alarms has added an entry to each member's WAL.
   const disk = dataDir?.isGuess
     ? await findGuessedDisk(

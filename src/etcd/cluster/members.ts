@@ -29,10 +29,10 @@ export async function readMembers(
   signal?: AbortSignal,
   list: readonly Member[] = client.members,
 ): Promise<Member[]> {
-  let members = await readOnce(client, list);
+  let members = await readMembersOnce(client, list);
   const committed = Math.max(0, ...getVoters({ members }).map((member) => member.status?.raftIndex ?? 0));
   for await (const { attempt } of poll({ timeoutMs: CATCH_UP_MS, pauseMs: 5, maxPauseMs: 200, signal })) {
-    if (attempt > 1) members = await readOnce(client, list);
+    if (attempt > 1) members = await readMembersOnce(client, list);
     if (!members.some((member) => isBehind(member, committed))) break;
   }
   const term = findDisputedTerm(members);
@@ -71,7 +71,8 @@ function findMemberProblem(member: Member, committed: number, term?: number): Di
   return unsupported === undefined ? undefined : withCode('etcd-version-unsafe', unsupported);
 }
 
-const readOnce = (client: ClusterClient, list: readonly Member[]): Promise<Member[]> =>
+/** Reads each status without judging it. A member that does not respond gets a problem. */
+export const readMembersOnce = (client: ClusterClient, list: readonly Member[]): Promise<Member[]> =>
   Promise.all(list.map((member) => readMember(client, member)));
 
 async function readMember(client: ClusterClient, member: Member): Promise<Member> {

@@ -41,8 +41,8 @@ export function rankBackupSources(cluster: ClusterStatus): BackupSource[] {
 }
 
 /**
- * The voting members that respond, the best first: a healthy follower, the leader, then the one that has applied most. A
- * member that is damaged, that a CORRUPT alarm names, or whose hash differs from the majority's, comes last.
+ * The voting members that respond, the best first: a healthy follower, the leader, then the one with the newest data. A
+ * member that is damaged, that a CORRUPT alarm names, or whose data differs from the majority's, comes last.
  */
 function rankMembers(cluster: ClusterStatus): Member[] {
   const rank = (member: Member): number[] => {
@@ -53,7 +53,9 @@ function rankMembers(cluster: ClusterStatus): Member[] {
       Number(hasCorruptAlarm(member, cluster)),
       Number(isOutvoted(member, cluster)),
       Number(unhealthy),
-      Number(leads && !unhealthy),
+      // Without a comparison, a follower that is behind may have lost writes.
+      Number(leads && !unhealthy && cluster.hashes.kind !== 'not-comparable'),
+      -(member.status?.revision ?? 0),
       -(member.status?.raftAppliedIndex ?? 0),
       Number(leads),
     ];

@@ -49,7 +49,7 @@ export function listBackupDoubts(cluster: ClusterStatus): string[] {
   return [
     ...(cluster.leaderId === undefined ? ['the cluster has no leader'] : []),
     ...(filterAlarms(cluster, 'CORRUPT').length > 0 ? ['there is a CORRUPT alarm'] : []),
-    ...(cluster.hashes.kind === 'mismatch' ? ["the members' hashes differ"] : []),
+    ...(cluster.hashes.kind === 'mismatch' ? ["the members' data differs"] : []),
     ...(cluster.damaged ? ["a member's database is damaged"] : []),
   ];
 }
@@ -81,12 +81,17 @@ export function formatMemberById(cluster: Pick<ClusterStatus, 'members'>, member
 /** How the members' data was compared, and up to which revision. Undefined if it was not. */
 export function summarizeComparison({ hashes }: Pick<ClusterStatus, 'hashes'>) {
   if (!('byMember' in hashes)) return undefined;
-  const all = Object.values(hashes.byMember);
-  const method = (hashes.kind === 'agreed' && hashes.method) || ('hashkv' as const);
-  return { method, revision: all[0]?.revision, members: all.length };
+  const all: { revision: number }[] = Object.values(hashes.byMember);
+  const method = hashes.method ?? ('hashkv' as const);
+  return {
+    method,
+    revision: all[0] && Math.min(...all.map(({ revision }) => revision)),
+    members: all.length,
+  };
 }
 
 const METHODS = {
+  revisions: 'their revisions',
   hashkv: 'HashKV',
   snapshots: 'their snapshots',
   compaction: 'the hashes of an earlier compaction',

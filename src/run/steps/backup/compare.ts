@@ -78,7 +78,7 @@ export async function findMemberHash(
   limit: AbortSignal,
 ): Promise<HashKV | undefined> {
   const pick = (hashes: HashAgreement): HashKV | undefined => {
-    const hash = 'byMember' in hashes && !('method' in hashes) ? hashes.byMember[member.id] : undefined;
+    const hash = 'byMember' in hashes && hashes.method === undefined ? hashes.byMember[member.id] : undefined;
     return hash && hash.revision <= revision ? hash : undefined;
   };
   const mayAsk =
@@ -150,7 +150,7 @@ function findExpectedHash(
 ): { kind: 'known'; hash: HashKV } | NotComparable {
   if (hashes.kind === 'not-checked' || hashes.kind === 'not-comparable')
     return toNotComparable(hashes.message);
-  if (hashes.kind === 'agreed' && hashes.method !== undefined)
+  if (hashes.method !== undefined)
     return toNotComparable('the members were not compared by HashKV of their current data');
   if (hashes.kind === 'mismatch' && hashes.majority.length === 0)
     return toNotComparable('no majority of the members has the same data');
