@@ -6,6 +6,7 @@ import { SEED } from '../runner/seed.ts';
 import { createRandom } from '../support/util/random.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { useBundledJob } from './bundled-job.ts';
+import { checkDivergedMember } from './diverged.ts';
 import { type Outcome, runOnce, runWithoutFaults } from './one-run.ts';
 import { checkRestore } from './restore-check.ts';
 import { describeShape, pickShape } from './shape.ts';
@@ -64,6 +65,8 @@ async function testCluster(seed: number, count: number): Promise<void> {
   }
   const lost = await checkRestore(testbed);
   if (lost.length > 0) fail(seed, count, lost);
+  const missed = shape.size > 1 ? await checkDivergedMember(testbed, random) : [];
+  if (missed.length > 0) fail(seed, count, missed);
 }
 
 /** Returns whether the cluster is good for another run. */

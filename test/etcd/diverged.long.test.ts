@@ -1,0 +1,177 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { describe, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { loadConfig } from '../../src/config/config.ts';
+import { discover } from '../../src/etcd/cluster/discover.ts';
+import { inspect } from '../../src/etcd/cluster/inspect.ts';
+import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
+import { COMPACT_REV_KEY } from '../support/etcd/compaction.ts';
+import { commitPuts, connectToLeader, fill, fillRevisions } from '../support/etcd/fill.ts';
+import { ALLOW_ANY_MEMBER_CHANGE } from '../support/etcd/flags.ts';
+import { loseWrites } from '../support/etcd/lost-data.ts';
+import { startApiServer } from '../support/kubernetes/apiserver.ts';
+import { assertAvoided, maintain } from '../support/run/diverged.ts';
+import { waitUntil } from '../support/util/wait.ts';
+
+// A false `members-differ` stops all maintenance, so healthy clusters are compared many times while they change.
+
+const ROUNDS = 150;
+
+/** Repeats an action until the result is disposed. Its errors count as part of the disturbance. */
+function repeat(action: () => Promise<unknown>) {
+  const state = { isRunning: true, count: 0 };
+  const ended = (async () => {
+    while (state.isRunning)
+      await action().then(
+        () => (state.count += 1),
+        () => sleep(50),
+      );
+  })();
+  return {
+    state,
+    async [Symbol.asyncDispose]() {
+      state.isRunning = false;
+      await ended;
+    },
+  };
+}
+
+/** Sends about 1,000 writes a second, each with its own revision. */
+const writeConstantly = (cluster: Cluster) =>
+  repeat(async () => {
+    using connection = await connectToLeader(cluster);
+    const writes: Promise<unknown>[] = [];
+    for (let tick = 0; tick < 100; tick += 1) {
+      for (let key = 0; key < 10; key += 1)
+        writes.push(commitPuts(connection, [[`/busy/${key}`, Buffer.from('x')]]).catch(() => undefined));
+      await sleep(8);
+    }
+    await Promise.race([Promise.all(writes), sleep(500)]);
+  });
+
+async function compactNow(cluster: Cluster): Promise<void> {
+  const leader = await cluster.leader();
+  await leader.etcdctl('compact', String((await leader.status()).revision));
+}
+
+/** Inspects the cluster as every command does. @returns how often each result came */
+async function compareOften(cluster: Cluster, isDone: (round: number) => boolean) {
+  const config = loadConfig({ ...maintain(cluster), ETCDCTL_DIAL_TIMEOUT: '1s' });
+  const results: Record<string, number> = {};
+  for (let round = 0; !isDone(round); round += 1) {
+    using client = await discover(config.etcd, new AbortController().signal);
+    const { hashes } = await inspect(client, { consistencyCheck: true, dataDir: undefined });
+    const result = hashes.kind === 'mismatch' ? `mismatch by ${hashes.method ?? 'hashkv'}` : hashes.kind;
+    results[result] = (results[result] ?? 0) + 1;
+  }
+  return results;
+}
+
+const pickFollower = async (cluster: Cluster) => (await cluster.followers())[0] ?? assert.fail();
+
+const DISTURBANCES: Record<string, (cluster: Cluster) => Promise<unknown>> = {
+  compactions: compactNow,
+  async 'a member that lags'(cluster) {
+    const member = await pickFollower(cluster);
+    await member.pause();
+    member.resume();
+    await sleep(300);
+  },
+  async 'a member that is killed, and returns with a snapshot'(cluster) {
+    const member = await pickFollower(cluster);
+    await member.kill();
+    // The leader keeps 5,000 entries for a follower.
+    await fillRevisions(cluster, 6000).finally(() => member.start());
+    await compactNow(cluster);
+  },
+  async 'a member that restarts'(cluster) {
+    await cluster.restart(await pickFollower(cluster));
+  },
+  async 'members and learners that join'(cluster) {
+    const { version } = cluster.member(0);
+    for (const learner of [true, false]) {
+      const member = await cluster.addMember({ learner, version });
+      await compactNow(cluster);
+      await sleep(1000);
+      await cluster.member(0).etcdctl('member', 'remove', member.id);
+      await member.kill();
+      cluster.members.pop();
+    }
+  },
+};
+
+const OPTIONS = { size: 3, extraArgs: [ALLOW_ANY_MEMBER_CHANGE, '--snapshot-count=1000'] };
+
+for (const version of ['3.4', '3.5', '3.6', '3.7'] as const)
+  describe(`etcd ${version}`, { concurrency: 1 }, () => {
+    test('a busy cluster shows a member that has lost 20 writes, before and after a compaction', async (t) => {
+      await using cluster = await startCluster({ size: 3, version });
+      const odd = await pickFollower(cluster);
+      await loseWrites(odd, () => fillRevisions(cluster, 20));
+      await compactNow(cluster);
+      await assertAvoided(cluster, 'members-differ', odd.id);
+      await using _ = writeConstantly(cluster);
+      await sleep(500);
+      assert.deepEqual(await compareOften(cluster, (round) => round === 20), { 'mismatch by revisions': 20 });
+
+      // Now all members have the same compact revision again.
+      await odd.etcdctl('compact', String((await odd.status()).revision));
+      const results = await compareOften(cluster, (round) => round === 20);
+      t.diagnostic(JSON.stringify(results));
+      assert.ok(Object.keys(results).every((result) => result.startsWith('mismatch')));
+    });
+
+    for (const [name, disturb] of Object.entries(DISTURBANCES))
+      test(`no member differs during 1,000 writes a second and ${name}`, async (t) => {
+        await using cluster = await startCluster({ ...OPTIONS, version });
+        await using _ = writeConstantly(cluster);
+        await using disturbance = repeat(() => disturb(cluster));
+        const results = await compareOften(cluster, (round) => round >= 30 && disturbance.state.count >= 3);
+        t.diagnostic(JSON.stringify({ ...results, disturbances: disturbance.state.count }));
+        assert.ok(!Object.keys(results).some((result) => result.startsWith('mismatch')));
+      });
+  });
+
+test('no member of a restored cluster differs, nor one that joins it', async (t) => {
+  await using source = await startCluster();
+  await fillRevisions(source, 200);
+  await source.etcdctl('compact', '100');
+  const snapshot = join(source.folder, 'snapshot.db');
+  await source.etcdctl('snapshot', 'save', snapshot);
+  await using cluster = await startCluster({ ...OPTIONS, snapshot });
+  await using _ = writeConstantly(cluster);
+  const joined = cluster.addMember();
+  const results = await compareOften(cluster, (round) => round === ROUNDS);
+  await joined;
+  t.diagnostic(JSON.stringify(results));
+  assert.ok(!Object.keys(results).some((result) => result.startsWith('mismatch')));
+});
+
+for (const mebibytes of [1, 40])
+  test(`kube-apiserver's compactions do not hide a member that has lost writes, with ${mebibytes} MiB`, async () => {
+    await using cluster = await startCluster({ size: 3, tls: true });
+    await fill(cluster, {
+      prefix: '/ballast/',
+      keys: 2 * mebibytes,
+      valueBytes: 2 ** 19,
+      compressible: true,
+    });
+    const [odd = assert.fail(), ...others] = [await pickFollower(cluster), ...cluster.members];
+    const servers = others.filter((member) => member !== odd).map(({ clientUrl }) => clientUrl);
+    const extraArgs = ['--etcd-compaction-interval=3s', `--etcd-servers=${servers.join(',')}`];
+    await using api = await startApiServer({ etcd: cluster, extraArgs });
+    await loseWrites(odd, async () => {
+      for (let index = 0; index < 5; index += 1) await api.kubectl('create', 'configmap', `lost-${index}`);
+    });
+    const isRefused = async () => /future revision/.test(await odd.log(10_000));
+    await waitUntil(
+      `the member refuses a compaction, although ${COMPACT_REV_KEY} advances`,
+      async () => {
+        await api.kubectl('annotate', '--overwrite', 'configmap', '--all', `at=${Date.now()}`);
+        return isRefused();
+      },
+      120_000,
+    );
+    await assertAvoided(cluster, 'members-differ', odd.id);
+  });
