@@ -234,6 +234,8 @@ backup:
   lossThreshold: 0.5
   # -- Also suspect a loss of data if many applications are gone, although most lasting keys remain. Turn it off if you delete applications routinely.
   lossApplications: true
+  # -- kubelet's eviction threshold, as the free fraction of its disk. On that disk, a backup replaces the oldest ones to stay above it. 0 turns that off.
+  evictionThreshold: 0.15
   # -- age public keys for encryption. Either all are post-quantum (`age1pq1...`), or all are classic (`age1...`).
   ageRecipients: []
   # -- Node paths to store with each backup. Requires `ageRecipients`. On kubeadm, list `/etc/kubernetes/pki` and the directory of

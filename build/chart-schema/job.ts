@@ -144,6 +144,7 @@ const backup = object({
   checkStructure: is.flag,
   lossThreshold: is.ratio,
   lossApplications: is.flag,
+  evictionThreshold: is.ratio,
   timeout: is.timeout,
   ageRecipients: list(
     // Go's regular expressions repeat at most 1,000 times.

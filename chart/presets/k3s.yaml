@@ -37,6 +37,7 @@ tolerations:
 # podSecurityContext:
 #   seLinuxOptions:
 #     type: spc_t
-# A restore on a new machine needs the server's token. Keep a copy, or set backup.ageRecipients and this:
-# backup:
-#   files: [/var/lib/rancher/k3s/server/token]
+backup:
+  evictionThreshold: 0.05 # k3s evicts pods only below 5 % of free space
+  # A restore on a new machine needs the server's token. Keep a copy, or set ageRecipients and this:
+  # files: [/var/lib/rancher/k3s/server/token]

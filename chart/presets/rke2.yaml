@@ -29,7 +29,7 @@ tolerations:
     operator: Exists
   - key: node-role.kubernetes.io/etcd
     operator: Exists
-# With the profile cis or etcd, the etcd user owns the data directory and server-ca.crt. A run then checks no disk space, and can
+# With the profile cis or etcd, the etcd user owns the data directory and server-ca.crt. A run can then
 # exit with 2. Set securityContext.capabilities.add: [DAC_OVERRIDE].
 # etcd is a static pod with kubeadm's liveness probe. If a defragmentation takes a minute or more, set
 #   control-plane-probe-configuration: etcd-liveness-failure-threshold=60
@@ -38,6 +38,7 @@ tolerations:
 # podSecurityContext:
 #   seLinuxOptions:
 #     type: spc_t
-# A restore on a new machine needs the server's token. Keep a copy, or set backup.ageRecipients and this:
-# backup:
-#   files: [/var/lib/rancher/rke2/server/token]
+backup:
+  evictionThreshold: 0.05 # RKE2 evicts pods only below 5 % of free space
+  # A restore on a new machine needs the server's token. Keep a copy, or set ageRecipients and this:
+  # files: [/var/lib/rancher/rke2/server/token]

@@ -114,6 +114,7 @@ backup:
   checkStructure: true
   lossThreshold: 0.5
   lossApplications: true
+  evictionThreshold: 0.15
   ageRecipients: []
   files: []
   keepLast: ""

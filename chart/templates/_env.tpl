@@ -20,6 +20,7 @@ less. The chart's defaults are those of the program.
 {{- else if not $isBackup }}
 {{- /* A backup waits only briefly, because the next one comes soon. */}}
 {{- $_ := set $variables "LOCK_WAIT" .Values.lockWait }}
+{{- $_ := set $variables "MEMBER_WAIT" "2m" }}
 {{- end }}
 {{- $stores := list .Derived.store }}
 {{- /* Without a second store, the job refuses all variables for it. */}}
@@ -121,6 +122,7 @@ subPath from the container runtime. Empty if no mount has a subPath. Takes the v
   "BACKUP_FILES" (join "," .backup.files)
   "BACKUP_LOSS_THRESHOLD" .backup.lossThreshold
   "BACKUP_LOSS_APPLICATIONS" .backup.lossApplications
+  "BACKUP_EVICTION_THRESHOLD" .backup.evictionThreshold
   "BACKUP_TIMEOUT" .backup.timeout
   "COMPACTION_ENABLED" .compaction.enabled
   "COMPACTION_RETENTION" .compaction.retention

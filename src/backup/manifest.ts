@@ -128,6 +128,8 @@ const FIELDS = object({
   uncompared: FLAG,
   /** Set by the command `backup` from a suspected loss on, so that the next run does not compact. */
   keepsHistory: FLAG,
+  /** Set if the store had no room for the backup besides those that the rules keep. The next run then does not notify again. */
+  isStoreShort: FLAG,
   /**
    * The member's database at that moment: bytes in use, and its quota if it has one. `afterDefrag` is `inUse`, plus what a
    * defragmentation of the snapshot would add or save; missing if the snapshot's revisions were not read.

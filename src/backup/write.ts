@@ -3,17 +3,15 @@ import { FREE_UP_SPACE, type PendingFile, type Store } from '../storage/store.ts
 import { limitBytes } from '../util/bounded.ts';
 import { viewBytes, type Chunks, type BorrowedChunk, tapChunks } from '../util/streams.ts';
 import { formatBytes } from '../util/format.ts';
+import { HEADROOM } from '../util/fs.ts';
 import { type Encoding, encode, type Sink } from './codec.ts';
 import { createChecksum, createFingerprint } from './digest.ts';
 import { createSnapshotVerifier, TRAILER_BYTES, type WrittenDigests, WrongSnapshot } from './verify.ts';
 
-/** More than the announced size has to be free: for the manifest, the file system itself, and growth meanwhile. */
-const HEADROOM = 1.15;
-
 /** Checks the free space for a restore's backup, which ignores the reserves of a run. @throws Failure `backup` if the snapshot does not fit */
 export async function checkSpace(store: Store, announcedBytes: number): Promise<void> {
   const free = await store.readFreeBytes();
-  const needed = Math.ceil(announcedBytes * HEADROOM);
+  const needed = Math.ceil(announcedBytes * (1 + HEADROOM));
   if (free === undefined || free >= needed) return;
   throw new Failure(
     'backup',

@@ -173,14 +173,15 @@ function adviseOnRun(cluster: ClusterStatus, config: Config): string {
 }
 
 function checkDisk(cluster: ClusterStatus): Finding[] {
-  const { disk } = cluster;
-  if (disk === undefined) return [];
+  const { disk, diskNote } = cluster;
+  if (disk === undefined) return diskNote === undefined ? [] : [skipped('etcd disk', diskNote)];
   const owners = getVoters(cluster).filter(({ id }) => id === (disk.memberId ?? id));
   const needed = Math.max(0, ...owners.map((owner) => computeDiskReserve(owner)));
   const space = `${formatBytes(disk.free)} free, and a defragmentation needs at least ${formatBytes(needed)}`;
-  if (disk.free >= needed) return [passed('etcd disk', space)];
+  const note = diskNote === undefined ? '' : `. ${diskNote}`;
+  if (disk.free >= needed) return [passed('etcd disk', space + note)];
   const advice = `Free space on the disk of ${owners.map(formatMember).join(', ')}`;
-  return [warned('etcd disk', 'etcd-disk-full', `${space}. ${advice}`)];
+  return [warned('etcd disk', 'etcd-disk-full', `${space}${note}. ${advice}`)];
 }
 
 /** As for the certificates in the configuration. */

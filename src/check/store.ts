@@ -11,8 +11,8 @@ import type { ClusterStatus } from '../etcd/types.ts';
 import { findStoreRisk } from '../repository/node-directory.ts';
 import { rankBackupSources } from '../run/plan/backup.ts';
 import { previewRetention, withStoreLimit } from '../run/preview.ts';
-import { findSpaceWarning, predictShortage } from '../run/space.ts';
-import { checkReserve, findReserve } from '../run/steps/backup/reserve.ts';
+import { checkReserve, findReserves } from '../run/space/reserve.ts';
+import { findSpaceWarning, predictShortage } from '../run/space/warn.ts';
 import { openStore } from '../storage/open.ts';
 import { isStoreError, RetainedError, type Store } from '../storage/store.ts';
 import { HOUR_MS } from '../util/async.ts';
@@ -254,8 +254,11 @@ async function checkFreeSpace(probe: Probe): Promise<Finding[]> {
     // The store's directory may not exist yet.
     const settings = { ...config, backup: { ...config.backup, store: place.config } };
     const first = label === 'store' ? { store, config: settings, cluster } : undefined;
-    if (first === undefined)
-      await checkReserve(store, await findReserve({ cluster, config }, place.config, bytes), bytes);
+    if (first === undefined) {
+      const sizes = { snapshotBytes: bytes, isUrgent: false };
+      const { hard, soft = hard } = await findReserves({ cluster, config }, place.config, sizes);
+      await checkReserve(store, soft, bytes);
+    }
     const shortage = first && (await predictShortage(first).catch(ignoreStoreFailure));
     if (shortage) throw new Failure('backup', 'store-full', shortage);
 

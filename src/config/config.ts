@@ -84,6 +84,8 @@ function readAll(env: EnvironmentReader, reporting: ReportingConfig) {
     /** Undefined: nothing ends the run from outside. */
     deadlineSeconds: read('ACTIVE_DEADLINE_SECONDS'),
     lock: { ttlMs: read('LOCK_TTL'), waitMs: read('LOCK_WAIT') },
+    memberWaitMs: read('MEMBER_WAIT'),
+    evictionThreshold: read('BACKUP_EVICTION_THRESHOLD'),
     consistencyCheck: read('CONSISTENCY_CHECK'),
     backup: readBackup(env),
     compaction: {

@@ -97,6 +97,8 @@ export const OWN_VARIABLES = {
   LOCK_TTL: { parse: createDurationParser('1s', '1h', '1s'), default: '60s', secrecy: 'public' },
   /** How long to wait for another run to finish. Even with 0s, a run waits a limited time for the command `backup`, which has its own rules: see help backup. */
   LOCK_WAIT: { parse: createDurationParser('0s', '24h'), default: '0s', secrecy: 'public' },
+  /** How long a run waits for a voting member that is absent, before it treats the cluster as unhealthy. The guard, a dry run and the command `backup` do not wait. */
+  MEMBER_WAIT: { parse: createDurationParser('0s', '10m'), default: '0s', secrecy: 'public' },
   /** Compare the members' data before the cluster is changed. */
   CONSISTENCY_CHECK: { parse: parseBoolean, default: 'true', secrecy: 'public' },
   /** Disarm the NOSPACE alarm once there is enough space. */
@@ -140,6 +142,8 @@ export const OWN_VARIABLES = {
   BACKUP_LOSS_THRESHOLD: { parse: parseRatio, default: '0.5', secrecy: 'public' },
   /** Also suspect a loss of data if many applications are gone, although most lasting keys remain. */
   BACKUP_LOSS_APPLICATIONS: { parse: parseBoolean, default: 'true', secrecy: 'public' },
+  /** The free fraction of kubelet's disk below which it evicts pods. On that disk, a backup replaces the oldest ones to stay above it. 0 turns that off. */
+  BACKUP_EVICTION_THRESHOLD: { parse: parseRatio, default: '0.15', secrecy: 'public' },
   /** The timeout for the backup, its verification, and the measurement of the size after a defragmentation. */
   BACKUP_TIMEOUT: { parse: parseTimeout, default: '30m', secrecy: 'public' },
 

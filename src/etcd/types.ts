@@ -209,6 +209,8 @@ export interface ClusterStatus {
   pauses?: readonly Pause[];
   /** The disk of the one member whose data directory this process sees. */
   disk?: MemberDisk | undefined;
+  /** Why the data directory, or a part of it, is not used. */
+  diskNote?: string | undefined;
   /** ETCD_DATA_DIR is set, but the free space there could not be read. */
   isDiskUnknown?: boolean;
   warnings: readonly Diagnostic[];

@@ -170,7 +170,7 @@ function fingerprintCluster(cluster: ClusterStatus, config: Config): string {
           MAX_USAGE, // a record of a version with another limit does not apply
           config.backup.checkStructure,
           config.compaction.shortenWhenFull,
-          getVoters(cluster).some((member) => findDiskProblem(member, cluster)),
+          getVoters(cluster).some((member) => findDiskProblem(member, cluster, config)),
         ]
       : []),
     members

@@ -4,7 +4,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { StoreConfig } from '../config/stores/store.ts';
 import { type Diagnostic, withCode } from '../errors.ts';
-import { runBlocking } from '../storage/file/blocking.ts';
+import { runBlocking } from '../util/blocking.ts';
 import { withAbort } from '../util/async.ts';
 
 /** The default directory for backups on a node. */

@@ -75,6 +75,7 @@ export function collectFacts(state: RunState, finishedAt: Date) {
     leaderTransfer: state.leaderTransfer,
     reclaimedBytes: members.reduce((sum, member) => sum + getReclaimedBytes(member, state), 0),
     backups: state.backups,
+    limitedBySpace: state.limitedBySpace,
     copy: state.copy,
     usage: state.usage && truncateReportedUsage(state.usage),
     objects: state.objects,

@@ -30,6 +30,7 @@ export function toNotification(report: Report, command: string): Notification {
     findNextStep(report) ?? (isFull ? AT_NOSPACE : undefined),
     loss && splitAdvice(loss)[1],
     findNearlyFullAdvice(report),
+    report.limitedBySpace && splitAdvice(report.warnings[report.warningCodes.indexOf('store-full')] ?? '')[1],
   ].filter((step) => step !== undefined);
   if (nextSteps.length === 0 && hasMetNoSpace(report))
     nextSteps.push(report.steps.disarm.status === 'done' ? FIND_CAUSE : report.steps.disarm.reason);
@@ -49,6 +50,7 @@ export function toNotification(report: Report, command: string): Notification {
     isProblem:
       hasMetNoSpace(report) ||
       isNearlyFull ||
+      report.limitedBySpace?.isNew === true ||
       loss !== undefined ||
       (exitCode !== EXIT.ok && (exitCode !== EXIT.locked || command === 'backup')) ||
       report.errorCode === 'lock-stuck' ||

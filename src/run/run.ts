@@ -10,7 +10,7 @@ import type { ChangingStep } from './plan/steps.ts';
 import { Planner } from './planner.ts';
 import { previewRun } from './preview.ts';
 import { needsSecondRun } from './repeat.ts';
-import { warnOfSmallStore } from './space.ts';
+import { warnOfSmallStore } from './space/warn.ts';
 import { backUp } from './steps/backup.ts';
 import { compact, compactEveryMember } from './steps/compact.ts';
 import { defragment } from './steps/defragment.ts';

@@ -57,8 +57,10 @@ export interface StepResults {
   compaction?: CompactionReport;
   /** The last revision for which etcd has confirmed a compaction by this run. */
   compactedTo?: number;
-  /** The number of old backups that were deleted before the backup, because the store was full. */
-  deletedForRoom?: number;
+  /** Set if the backup might not have fitted into the store. */
+  room?: Room;
+  /** Set if a shared disk has no room for all backups. `wanted` is 0 if the rules keep all. `isNew` is true once a week. */
+  limitedBySpace?: { backups: number; wanted: number; isNew: boolean };
   /** The objects that were deleted because live data filled the quota. */
   deleted?: readonly DeletedObjects[];
   /** The time that is left for further measurements of the size after a defragmentation; 0 after a failed one. */
@@ -68,6 +70,25 @@ export interface StepResults {
   membersAfter?: readonly Member[];
   /** Missing if there is no second store, or nothing to copy. */
   copy?: CopyReport;
+}
+
+/** What a run has done about a store that is nearly full. */
+export interface Room {
+  /** The number of old backups that were deleted before the backup. */
+  deleted: number;
+  /** The number of deleted backups that the rules would have kept. */
+  replaced: number;
+  /** Set if etcd or kubelet shares the disk. */
+  shared?: {
+    /** The size of all backups from which they use the soft reserve, or more of it than before. */
+    maxBytes: number;
+    /** Whether that reserve was free before the backup. */
+    wasAbove: boolean;
+    /** Whether the backup replaces one that the rules keep, or uses that reserve. */
+    isShort: boolean;
+    /** False if that was already so for the previous backup, in this week. */
+    isNew: boolean;
+  };
 }
 
 export const createRunState = (version: string, startedAt: Date): RunState => ({

@@ -166,3 +166,6 @@ export async function writeNewFile(
   });
   if (!isTemporary) await file.sync();
 }
+
+/** The share of a new file's size that has to be free besides it: for the file system itself, and for other writes meanwhile. */
+export const HEADROOM = 0.15;

@@ -53,6 +53,7 @@ const EVERY_VALUE = {
     checkStructure: false,
     lossThreshold: 0,
     lossApplications: false,
+    evictionThreshold: 0,
     ageRecipients: [KEY, OTHER_KEY],
     files: ['/etc/kubernetes/pki', '/etc/kubernetes/enc'],
     keepLast: 1,
@@ -108,7 +109,7 @@ describe('the environment', () => {
   test("the chart's defaults equal the program's defaults", async () => {
     const rendered = await renderEnv({ values: NO_TLS });
     // If something else can start runs too, a run waits for its turn.
-    const env = { ETCDCTL_ENDPOINTS: 'http://127.0.0.1:2379', LOCK_WAIT: '30m' };
+    const env = { ETCDCTL_ENDPOINTS: 'http://127.0.0.1:2379', LOCK_WAIT: '30m', MEMBER_WAIT: '2m' };
     // Only the chart knows which directory of the node it mounts.
     const expected = loadConfig({ ...env, NODE_BACKUP_DIR: '/var/backups/etcd-upkeep' });
     assert.deepEqual(loadConfig(rendered), expected);
@@ -135,6 +136,7 @@ describe('the environment', () => {
       NOTIFY_ON: 'always',
       LOCK_TTL: '30s',
       LOCK_WAIT: '1m',
+      MEMBER_WAIT: '2m',
       CONSISTENCY_CHECK: 'false',
       ALARM_DISARM: 'false',
       OBJECT_COUNTS: 'false',
@@ -155,6 +157,7 @@ describe('the environment', () => {
       BACKUP_KEEP_MONTHLY: '4',
       BACKUP_LOSS_THRESHOLD: '0',
       BACKUP_LOSS_APPLICATIONS: 'false',
+      BACKUP_EVICTION_THRESHOLD: '0',
       BACKUP_TIMEOUT: '3m',
       AWS_REGION: 'r',
       AWS_ENDPOINT_URL_S3: 'https://e',
@@ -211,8 +214,8 @@ describe('the environment', () => {
     const backup = { ...EVERY_VALUE.backup, ageRecipients: [], files: [] }; // the keys there are none
     for (const values of [NO_TLS, { ...EVERY_VALUE, defrag, etcd, backup }]) {
       const manifests = await render({ values: { ...values, guard: GUARD, lockWait: '5m' } });
-      const { LOCK_WAIT, ...run } = getEnv(manifests);
-      assert.equal(LOCK_WAIT, '5m');
+      const { LOCK_WAIT, MEMBER_WAIT, ...run } = getEnv(manifests);
+      assert.deepEqual([LOCK_WAIT, MEMBER_WAIT], ['5m', '2m']);
       assert.deepEqual(loadConfig(getEnv(manifests, 'guard')), loadConfig({ ...run, ...own }));
     }
     // etcd stores these variables for each Job of the guard.

@@ -3,6 +3,7 @@ import { chmod, chown, cp, mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Finding } from '../../src/check/finding.ts';
 import { setAlarm } from '../support/etcd/alarm.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
@@ -24,6 +25,12 @@ import { freePort } from '../support/util/free-port.ts';
 
 const HISTORY = { keys: 100, valueBytes: 100_000, overwrites: 1 };
 const EAGER = { ...LOW_THRESHOLDS, COMPACTION_RETENTION: '0' };
+
+const CHECK = ['check', '-o', 'json'];
+function listDiskRows(printed: string): string[] {
+  const { checks }: { checks: Finding[] } = JSON.parse(printed);
+  return checks.filter(({ name }) => name === 'etcd disk').map(({ status }) => status);
+}
 
 /** Three members on three disks, each with less free space than the size in use. */
 async function startOnShortDisks() {
@@ -60,6 +67,39 @@ describe("if the disk of the run's node is short", WITH_LOOP, () => {
       const { members } = assertRunEnded(await runInNewStore(env), 0, 'ok');
       assert.ok(members.every(({ defragmented }) => defragmented));
     });
+
+  test("a directory of another user, which the pod's root cannot read, is still checked", async () => {
+    await using short = await startOnShortDisks();
+    await chown(short.own, 65_534, 65_534);
+    await chmod(short.own, 0o700);
+    await using store = await scratchFolder('store');
+    const files = { BACKUP_STORE: store.path, TERMINATION_LOG: join(store.path, 'log') };
+    const env = plainEnv({ ...short.cluster.env, ...EAGER, ...files, ETCD_DEFAULT_DATA_DIR: short.own });
+    const command = 'setpriv --bounding-set=-all --inh-caps=-all "$@" || true';
+    const runUnprivileged = (...args: string[]) =>
+      runProgram('sh', ['-c', command, '-', process.execPath, getJobScript(), ...args], {
+        cwd: REPOSITORY,
+        env,
+      });
+    const run = async () => JSON.parse(String((await runUnprivileged()).trim().split('\n').at(-1)));
+    assertSteps(await run(), { backup: 'done', defragment: ['refused', 'etcd-disk-full'] });
+    assert.deepEqual(await short.countCopies(), [0, 0, 0]);
+
+    for (const disk of short.disks) await disk.leaveFree(50 * MIB);
+    assertSteps(await run(), { defragment: 'done' });
+    const checked = await runUnprivileged(...CHECK);
+    assert.deepEqual(listDiskRows(checked), ['ok']);
+    assertMentions(checked, 'EACCES');
+  });
+
+  test('a run at NOSPACE leaves the others alone if its own file keeps the alarm on', async () => {
+    await using short = await startOnShortDisks();
+    await setAlarm(short.cluster, 'NOSPACE');
+    const QUOTA_BYTES = String((await short.cluster.member(0).status()).dbSize);
+    const env = { ...short.cluster.env, ...EAGER, QUOTA_BYTES, ETCD_DEFAULT_DATA_DIR: short.own };
+    assertSteps(getReport(await runInNewStore(env)), { defragment: ['refused', 'etcd-disk-full'] });
+    assert.deepEqual(await short.countCopies(), [0, 0, 0]);
+  });
 
   test('a run at NOSPACE tries the others, and stops at the first full disk', async () => {
     await using short = await startOnShortDisks();
@@ -110,20 +150,9 @@ describe('a guess on a full disk refuses nothing', WITH_LOOP, async () => {
       );
       assertSteps(report, { defragment: 'done' });
       assert.deepEqual(report.warnings, []);
+      const checked = await runInNewStore({ ...cluster.env, ETCD_DEFAULT_DATA_DIR: path }, { args: CHECK });
+      assert.deepEqual(listDiskRows(checked.stdout), ['skipped']);
     });
-
-  test("a directory of another user, which the pod's root cannot read", async () => {
-    const path = join(disk.path, 'moved');
-    await chown(path, 65_534, 65_534);
-    await chmod(path, 0o700);
-    await fill(cluster, HISTORY);
-    await using store = await scratchFolder('store');
-    const files = { BACKUP_STORE: store.path, TERMINATION_LOG: join(store.path, 'log') };
-    const env = plainEnv({ ...cluster.env, ...EAGER, ...files, ETCD_DEFAULT_DATA_DIR: path });
-    const command = ['--bounding-set=-all', '--inh-caps=-all', process.execPath, getJobScript()];
-    const printed = await runProgram('setpriv', command, { cwd: REPOSITORY, env });
-    assertSteps(JSON.parse(String(printed.trim().split('\n').at(-1))), { defragment: 'done' });
-  });
 
   test('ETCD_DATA_DIR wins over a right guess', async () => {
     await fill(cluster, HISTORY);

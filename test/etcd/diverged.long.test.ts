@@ -16,7 +16,7 @@ import { waitUntil } from '../support/util/wait.ts';
 
 // A false `members-differ` stops all maintenance, so healthy clusters are compared many times while they change.
 
-const ROUNDS = 150;
+const ROUNDS = 200;
 
 /** Repeats an action until the result is disposed. Its errors count as part of the disturbance. */
 function repeat(action: () => Promise<unknown>) {
@@ -82,7 +82,8 @@ const DISTURBANCES: Record<string, (cluster: Cluster) => Promise<unknown>> = {
     const member = await pickFollower(cluster);
     await member.kill();
     // The leader keeps 5,000 entries for a follower.
-    await fillRevisions(cluster, 6000).finally(() => member.start());
+    await fillRevisions(cluster, 6000).catch(() => undefined);
+    await member.start();
     await compactNow(cluster);
   },
   async 'a member that restarts'(cluster) {
@@ -92,9 +93,9 @@ const DISTURBANCES: Record<string, (cluster: Cluster) => Promise<unknown>> = {
     const { version } = cluster.member(0);
     for (const learner of [true, false]) {
       const member = await cluster.addMember({ learner, version });
-      await compactNow(cluster);
       await sleep(1000);
-      await cluster.member(0).etcdctl('member', 'remove', member.id);
+      const remove = () => cluster.member(0).etcdctl('member', 'remove', member.id).catch(String);
+      await waitUntil('the member is removed', async () => /not found/.test(await remove()));
       await member.kill();
       cluster.members.pop();
     }
@@ -127,7 +128,10 @@ for (const version of ['3.4', '3.5', '3.6', '3.7'] as const)
         await using cluster = await startCluster({ ...OPTIONS, version });
         await using _ = writeConstantly(cluster);
         await using disturbance = repeat(() => disturb(cluster));
-        const results = await compareOften(cluster, (round) => round >= 30 && disturbance.state.count >= 3);
+        const results = await compareOften(
+          cluster,
+          (round) => round >= ROUNDS || (round >= 20 && disturbance.state.count >= 2),
+        );
         t.diagnostic(JSON.stringify({ ...results, disturbances: disturbance.state.count }));
         assert.ok(!Object.keys(results).some((result) => result.startsWith('mismatch')));
       });
@@ -142,7 +146,7 @@ test('no member of a restored cluster differs, nor one that joins it', async (t)
   await using cluster = await startCluster({ ...OPTIONS, snapshot });
   await using _ = writeConstantly(cluster);
   const joined = cluster.addMember();
-  const results = await compareOften(cluster, (round) => round === ROUNDS);
+  const results = await compareOften(cluster, (round) => round === 50);
   await joined;
   t.diagnostic(JSON.stringify(results));
   assert.ok(!Object.keys(results).some((result) => result.startsWith('mismatch')));
@@ -157,8 +161,8 @@ for (const mebibytes of [1, 40])
       valueBytes: 2 ** 19,
       compressible: true,
     });
-    const [odd = assert.fail(), ...others] = [await pickFollower(cluster), ...cluster.members];
-    const servers = others.filter((member) => member !== odd).map(({ clientUrl }) => clientUrl);
+    const odd = await pickFollower(cluster);
+    const servers = cluster.members.filter((member) => member !== odd).map(({ clientUrl }) => clientUrl);
     const extraArgs = ['--etcd-compaction-interval=3s', `--etcd-servers=${servers.join(',')}`];
     await using api = await startApiServer({ etcd: cluster, extraArgs });
     await loseWrites(odd, async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdir, open, readdir, readFile, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { withReserve } from '../../src/run/steps/backup/reserve.ts';
+import { withReserve } from '../../src/run/space/reserve.ts';
 import type { ClusterOptions } from '../support/etcd/cluster-layout.ts';
 import { openFileStore, NAME } from '../support/stores/file-store.ts';
 import { fill } from '../support/etcd/fill.ts';

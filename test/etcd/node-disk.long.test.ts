@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
-import type { Finding } from '../../src/check/finding.ts';
 import { listFiles } from '../support/backups/stored-backup.ts';
 import { setAlarm } from '../support/etcd/alarm.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
@@ -12,9 +11,10 @@ import { waitForStableSize } from '../support/etcd/stable-size.ts';
 import { runJson } from '../support/process/run-command.ts';
 import { runJob, startJob } from '../support/process/run-job.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
+import { checkSpace, createPod } from '../support/run/node-disk.ts';
 import { getReport } from '../support/run/report.ts';
 import { BACKUP_ONLY, LOW_THRESHOLDS } from '../support/run/settings.ts';
-import { createExt4Disk, type Ext4Disk, WITH_LOOP } from '../support/stores/ext4-disk.ts';
+import { createExt4Disk, WITH_LOOP } from '../support/stores/ext4-disk.ts';
 import { mountSlow, WITH_FUSE } from '../support/stores/mount-refusing.ts';
 import { waitForTemporaryFile } from '../support/stores/temporary-file.ts';
 import { assertMentions } from '../support/util/mentions.ts';
@@ -31,32 +31,11 @@ const dbSize = await waitForStableSize(cluster);
 
 type Env = Record<string, string>;
 
-/** The settings of a pod on a node whose kubelet uses one disk, and whose backups are on another or the same. */
-async function createPod(kubelet: Ext4Disk, store = kubelet, etcd = cluster): Promise<Env> {
-  const TERMINATION_LOG = join(kubelet.path, 'termination-log');
-  await writeFile(TERMINATION_LOG, '');
-  const node = { KUBERNETES_SERVICE_HOST: '127.0.0.1', NODE_BACKUP_DIR: '/on/node', TERMINATION_LOG };
-  return {
-    ...etcd.env,
-    ...BACKUP_ONLY,
-    ...node,
-    CLUSTER_NAME: 'prod',
-    BACKUP_STORE: join(store.path, 'backups'),
-  };
-}
-
 const run = async (env: Env) => getReport(await runJob(env));
 
 async function assertQuiet(env: Env): Promise<void> {
   const { exitCode, warnings, summary } = await run(env);
   assert.deepEqual([exitCode, warnings], [0, []], summary);
-}
-
-async function checkSpace(env: Env): Promise<string | undefined> {
-  const { checks }: { checks: Finding[] } = JSON.parse(
-    (await runJob(env, { args: ['check', '-o', 'json'] })).stdout,
-  );
-  return checks.find(({ name }) => name === 'store space')?.status;
 }
 
 /** Runs until a run fails. @returns the reports of those that succeeded */
@@ -75,64 +54,56 @@ async function runUntilFull(env: Env, limit: number) {
 
 describe("kubelet's disk", WITH_LOOP, () => {
   for (const threshold of [0.15, 0.1, 0.05])
-    test(`no backup takes it below ${threshold * 100} %, and every night before warns`, async () => {
+    test(`no backup takes it below ${threshold * 100} %, and every night warns`, async () => {
       await using disk = await createExt4Disk(20 * GIB);
-      const env = await createPod(disk);
+      const env = await createPod(cluster, disk);
       await disk.leaveFree(threshold * disk.size + 100 * MIB);
-      assert.deepEqual((await run(env)).warningCodes, ['store-full']);
+      for (let night = 0; night < 7; night += 1) {
+        const { exitCode, warningCodes, warnings } = await run(env);
+        assert.deepEqual([exitCode, warningCodes], [0, ['store-full']]);
+        assertMentions(warnings[0], 'kubelet');
+        assert.ok((await disk.readFree()) >= threshold * disk.size);
+      }
       assert.equal(await checkSpace(env), 'warning');
-      const { reports, error } = await runUntilFull(env, 7);
-      assert.ok(
-        reports.length >= 3 && reports.every(({ warningCodes }) => warningCodes.includes('store-full')),
-      );
-      assertMentions(error, 'kubelet');
-      assert.ok((await disk.readFree()) >= threshold * disk.size);
-      assert.equal(await checkSpace(env), 'failed');
-      assert.equal((await runJson(['status'], env)).verdict.needsAction, true);
-
-      const BACKUP_KEEP_LAST = /BACKUP_KEEP_LAST=(\d+)/.exec(error ?? '')?.[1] ?? assert.fail(error);
-      for (let night = 0; night < 2; night += 1) await assertQuiet({ ...env, BACKUP_KEEP_LAST });
-      assert.equal((await runJson(['status'], { ...env, BACKUP_KEEP_LAST })).verdict.needsAction, false);
-      assert.ok((await disk.readFree()) >= threshold * disk.size);
+      assert.equal((await runJson(['status'], env)).verdict.needsAction, false);
     });
 
-  test("a warning and a failure name the node and its directory, and a volume's do not", async () => {
+  test("a failure names the node and its directory, and a volume's does not", async () => {
     await using disk = await createExt4Disk(20 * GIB);
-    const env: Env = { ...(await createPod(disk)), NODE_NAME: 'cp-2' };
+    const env: Env = { ...(await createPod(cluster, disk)), NODE_NAME: 'cp-2' };
     const { NODE_BACKUP_DIR = '', ...onVolume } = env;
-    await disk.leaveFree(0.15 * disk.size + dbSize / 2);
+    await disk.leaveFree(dbSize / 10);
     assertMentions((await run(env)).error, 'cp-2', NODE_BACKUP_DIR);
     assert.doesNotMatch((await run(onVolume)).error ?? assert.fail('no error'), /cp-2/);
-    await disk.leaveFree(0.15 * disk.size + 3.5 * dbSize);
-    const { reports, error } = await runUntilFull(env, 5);
-    assert.ok(reports.length >= 2);
-    for (const text of [...reports.map(({ warnings }) => warnings[0]), error])
-      assertMentions(text, 'cp-2', NODE_BACKUP_DIR);
+    assert.equal(await checkSpace(env), 'failed');
   });
 
-  test('the advised rules leave a margin for what the node writes meanwhile', async () => {
+  test('on another disk, runs fail, and the advised rules leave a margin for other writes', async () => {
     await using etcd = await startCluster();
     await fill(etcd, { keys: 100, valueBytes: 100_000 });
     await fill(etcd, { prefix: '/text/', keys: 100, valueBytes: 100_000, compressible: true });
+    await using root = await createExt4Disk(GIB);
     await using disk = await createExt4Disk(20 * GIB);
-    const env = await createPod(disk, disk, etcd);
-    const { storedBytes = 0 } = (await run(env)).backup ?? {};
-    await disk.leaveFree(0.15 * disk.size + MIB + 3.05 * storedBytes);
-    const { warnings } = await run(env);
-    const BACKUP_KEEP_LAST =
-      /BACKUP_KEEP_LAST=(\d+)/.exec(warnings.join())?.[1] ?? assert.fail(warnings.join());
+    const env = await createPod(etcd, root, disk);
+    const { storedBytes = 0, rawBytes = 0 } = (await run(env)).backup ?? {};
+    await disk.leaveFree(0.15 * rawBytes + 3.05 * storedBytes);
+    const { error = '' } = await runUntilFull(env, 5);
+    assert.equal((await runJson(['status'], env)).verdict.needsAction, true);
+    const BACKUP_KEEP_LAST = /BACKUP_KEEP_LAST=(\d+)/.exec(error)?.[1] ?? assert.fail(error);
     await writeFile(join(disk.path, 'log'), Buffer.alloc(MIB, 1));
-    for (let night = 0; night < 4; night += 1)
-      assert.equal((await run({ ...env, BACKUP_KEEP_LAST })).exitCode, 0);
+    for (let night = 0; night < 4; night += 1) await assertQuiet({ ...env, BACKUP_KEEP_LAST });
   });
 
   test('a second copy does not take it below a threshold either', async () => {
     await using disk = await createExt4Disk(20 * GIB);
     await using first = await createExt4Disk(GIB);
-    const env = { ...(await createPod(disk, first)), BACKUP_COPY_STORE: disk.path };
+    const env = { ...(await createPod(cluster, disk, first)), BACKUP_COPY_STORE: disk.path };
     await disk.leaveFree(0.15 * disk.size + dbSize / 2);
     const { exitCode, copy } = await run(env);
     assert.deepEqual([exitCode, copy?.code], [0, 'store-full']);
+    await setAlarm(cluster, 'NOSPACE');
+    const report = await run({ ...env, COMPACTION_ENABLED: '', DEFRAG_ENABLED: '' });
+    assert.deepEqual([report.steps.disarm.status, report.copy?.code], ['done', 'store-full']);
   });
 
   for (const [what, size, free] of [
@@ -142,7 +113,7 @@ describe("kubelet's disk", WITH_LOOP, () => {
   ] as const)
     test(`runs and check are quiet if ${what}`, async () => {
       await using disk = await createExt4Disk(size);
-      const env = await createPod(disk);
+      const env = await createPod(cluster, disk);
       await disk.leaveFree(free);
       await assertQuiet(env);
       assert.equal(await checkSpace(env), 'ok');
@@ -151,7 +122,7 @@ describe("kubelet's disk", WITH_LOOP, () => {
   test('another disk of the same size has no threshold', async () => {
     await using root = await createExt4Disk(20 * GIB);
     await using volume = await createExt4Disk(20 * GIB);
-    const env = await createPod(root, volume);
+    const env = await createPod(cluster, root, volume);
     for (const disk of [root, volume]) await disk.leaveFree(0.15 * disk.size + dbSize / 2);
     await assertQuiet(env);
   });
@@ -160,7 +131,7 @@ describe("kubelet's disk", WITH_LOOP, () => {
     await using full = await startCluster();
     await fill(full, { keys: 100, valueBytes: 100_000 });
     await using disk = await createExt4Disk(20 * GIB);
-    const env = { ...(await createPod(disk, disk, full)), COMPACTION_ENABLED: '', DEFRAG_ENABLED: '' };
+    const env = { ...(await createPod(full, disk)), COMPACTION_ENABLED: '', DEFRAG_ENABLED: '' };
     await disk.leaveFree(0.15 * disk.size + 4 * MIB);
     await setAlarm(full, 'NOSPACE');
     assertSteps(assertRunEnded(await runJob(env), 0, 'ok'), { backup: 'done', disarm: 'done' });

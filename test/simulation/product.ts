@@ -9,7 +9,7 @@ import { Failure, ignoreStoreFailure, isFailure } from '../../src/errors.ts';
 import { listRestorableBackups } from '../../src/restore/backups.ts';
 import { announceBackup, checkForLoss } from '../../src/run/loss.ts';
 import { RunRecorder } from '../../src/run/recorder.ts';
-import { makeRoom } from '../../src/run/space.ts';
+import { makeRoom } from '../../src/run/space/room.ts';
 import { copyToSecondStore } from '../../src/run/steps/copy.ts';
 import { prune } from '../../src/run/steps/prune.ts';
 import { openStore } from '../../src/storage/open.ts';

@@ -7,7 +7,7 @@ import type { ClusterStatus } from '../../etcd/types.ts';
 import { listAllWarnings, type Plan } from '../../run/plan/plan.ts';
 import { predictRun } from '../../run/plan/predict.ts';
 import { findFullestMember, formatQuotaUsage, TARGET_USAGE } from '../../run/plan/quota.ts';
-import { predictShortage } from '../../run/space.ts';
+import { predictShortage } from '../../run/space/warn.ts';
 import { openStore } from '../../storage/open.ts';
 import { withAbort } from '../../util/async.ts';
 import { formatWhen, pluralize } from '../../util/format.ts';

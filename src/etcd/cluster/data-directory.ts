@@ -2,6 +2,7 @@ import { constants } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openDatabase } from '../../bolt/database.ts';
+import { runBlocking } from '../../util/blocking.ts';
 import { withTimeout } from '../../util/async.ts';
 import { openRegular } from '../../util/bounded.ts';
 import { getAt, getList, getString } from '../../util/json.ts';
@@ -15,7 +16,11 @@ import type { Identity } from '../types.ts';
 const TIMEOUT_MS = 5_000;
 
 export const withDiskTimeout = <T>(work: () => Promise<T>): Promise<T> =>
-  withTimeout(TIMEOUT_MS, () => new Error(`it did not respond within ${TIMEOUT_MS / 1000} s`), work);
+  withTimeout(
+    TIMEOUT_MS,
+    () => new Error(`it did not respond within ${TIMEOUT_MS / 1000} s`),
+    () => runBlocking(work, 'etcd/data'), // as one store, so that it cannot take every thread
+  );
 
 /** Reads the members that the database of a stopped member lists. */
 export async function readListedMembers(dataDir: string): Promise<ClusterMember[]> {
@@ -38,7 +43,7 @@ export function parseMembers(json: string): ClusterMember[] {
 }
 
 /** The owner of a write-ahead log, and the state of its files. */
-interface WalState extends Identity {
+export interface WalState extends Identity {
   writtenAt: Date;
   files: number;
 }

@@ -3,32 +3,28 @@ import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { type Diagnostic, formatError, getErrorCode, withCode } from '../../errors.ts';
 import { readFreeBytes } from '../../util/fs.ts';
-import type { ListedMember, MemberDisk } from '../types.ts';
-import { readWalState, withDiskTimeout } from './data-directory.ts';
+import type { ClusterStatus, ListedMember, MemberDisk } from '../types.ts';
+import { readWalState, type WalState, withDiskTimeout } from './data-directory.ts';
 import type { ClusterClient } from './discover.ts';
+
+/** What is known from the data directory on this machine. */
+type DiskFinding = Pick<ClusterStatus, 'disk' | 'diskNote'>;
 
 /**
  * Finds the member whose data is in a directory, and the free space of its disk.
- * @returns undefined if the directory has no database of this cluster, or cannot be measured; `warnings` says why
+ * @returns no disk if the directory has no database of this cluster, or cannot be measured; `warnings` says why
  */
 export async function findDisk(
   dataDir: string,
   client: Pick<ClusterClient, 'id' | 'members'>,
   warnings: Diagnostic[],
-): Promise<MemberDisk | undefined> {
+): Promise<DiskFinding> {
   try {
     return await withDiskTimeout(async () => {
       // There is no WAL here if etcd runs with --wal-dir, and only etcd's user can read it.
-      const owner = await readWalState(dataDir).catch(() => undefined);
-      if (owner === undefined)
-        return measure({
-          memberId: findLocalMember(client.members),
-          folder: await findDatabaseDirectory(dataDir),
-        });
-      const { clusterId, memberId } = owner;
-      if (clusterId !== client.id || !client.members.some(({ id }) => id === memberId))
-        throw new Error(`it belongs to member ${memberId} of cluster ${clusterId}`);
-      return measure({ memberId, folder: join(dataDir, 'member', 'snap'), walFiles: owner.files });
+      const owner = await readWalState(dataDir).catch(toError);
+      if (owner === undefined || owner instanceof Error) return measureWithoutWal(dataDir, client, owner);
+      return { disk: await measure(locate(dataDir, owner, client)) };
     });
   } catch (error) {
     warnings.push(
@@ -38,15 +34,18 @@ export async function findDisk(
           `of a member of this cluster, or cannot be read (${formatError(error)})`,
       ),
     );
-    return undefined;
+    return {};
   }
 }
+
+const toError = (cause: unknown): Error => (cause instanceof Error ? cause : new Error(String(cause)));
 
 /** Some file systems store times in whole seconds. */
 const TIME_RESOLUTION_MS = 1000;
 
 /**
- * Like `findDisk`, for a directory that is only a guess. Without proof that a member of this cluster uses it, it is ignored.
+ * Like `findDisk`, for a directory that is only a guess. It is ignored unless a member of this cluster uses it, or it belongs to
+ * another user, as the CIS benchmark asks for etcd's.
  * @param writtenSince a time since which every member that responds has written to its WAL. An older WAL was left behind when
  *   the member's data was moved
  */
@@ -54,16 +53,45 @@ export function findGuessedDisk(
   dataDir: string,
   cluster: Pick<ClusterClient, 'id' | 'members'>,
   writtenSince: Date | undefined,
-): Promise<MemberDisk | undefined> {
-  return withDiskTimeout(async () => {
-    const wal = await readWalState(dataDir);
-    const member = cluster.members.find(({ id }) => id === wal?.memberId);
-    if (wal?.clusterId !== cluster.id || member === undefined) return undefined;
+): Promise<DiskFinding> {
+  return withDiskTimeout(async (): Promise<DiskFinding> => {
+    const wal = await readWalState(dataDir).catch(toError);
+    if (wal instanceof Error && getErrorCode(wal) === 'EACCES')
+      return measureWithoutWal(dataDir, cluster, wal, true);
+    if (wal === undefined || wal instanceof Error) throw wal ?? new Error('it has no WAL');
+    const found = locate(dataDir, wal, cluster);
     const isOld = wal.writtenAt.getTime() + TIME_RESOLUTION_MS < (writtenSince?.getTime() ?? 0);
-    if (isOld && member.problem === undefined) return undefined;
-    const folder = join(dataDir, 'member', 'snap');
-    return measure({ memberId: member.id, folder, walFiles: wal.files, isGuess: true });
-  }).catch(() => undefined);
+    if (isOld && cluster.members.find(({ id }) => id === wal.memberId)?.problem === undefined)
+      throw new Error('it is an old copy of the data');
+    return { disk: await measure({ ...found, isGuess: true }) };
+  }).catch((error: unknown) => ({
+    diskNote: `ETCD_DEFAULT_DATA_DIR (${dataDir}) is ignored: ${formatError(error)}. To check etcd's disk, set ETCD_DATA_DIR (in the chart: etcd.dataDir)`,
+  }));
+}
+
+/** @throws if the WAL is not of a member of this cluster */
+function locate(
+  dataDir: string,
+  { clusterId, memberId, files }: WalState,
+  cluster: Pick<ClusterClient, 'id' | 'members'>,
+): Omit<MemberDisk, 'device' | 'free'> {
+  if (clusterId !== cluster.id || !cluster.members.some(({ id }) => id === memberId))
+    throw new Error(`it belongs to member ${memberId} of cluster ${clusterId}`);
+  return { memberId, folder: join(dataDir, 'member', 'snap'), walFiles: files };
+}
+
+async function measureWithoutWal(
+  dataDir: string,
+  { members }: Pick<ClusterClient, 'members'>,
+  error: Error | undefined,
+  isGuess = false,
+): Promise<DiskFinding> {
+  const folder = await findDatabaseDirectory(dataDir);
+  const why = error ? `Its WAL cannot be read (${formatError(error)})` : 'It has no WAL';
+  return {
+    disk: await measure({ memberId: findLocalMember(members), folder, isGuess }),
+    diskNote: `${why}, so the directory cannot lead to the other members if this one is down`,
+  };
 }
 
 /**
@@ -103,7 +131,7 @@ export const measureAgain = (disk: MemberDisk): Promise<MemberDisk | undefined> 
   withDiskTimeout(() => measure(disk)).catch(() => undefined);
 
 async function measure(disk: Omit<MemberDisk, 'device' | 'free'>): Promise<MemberDisk> {
-  const [{ dev }, free] = await Promise.all([stat(disk.folder), readFreeBytes(disk.folder)]);
+  const [{ dev }, free] = [await stat(disk.folder), await readFreeBytes(disk.folder)];
   if (free === undefined) throw new Error('its file system reports no size');
   return { ...disk, device: dev, free };
 }

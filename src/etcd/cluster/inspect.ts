@@ -57,7 +57,7 @@ export async function inspect(
   const pauses = source ? await readPauses(source) : [];
   const hashes = await compareQuickly(client, { ...membership, ...compaction }, consistencyCheck);
   // With a leader, the request for the alarms has added an entry to each member's WAL.
-  const disk = dataDir?.isGuess
+  const local = dataDir?.isGuess
     ? await findGuessedDisk(
         dataDir.path,
         { id: client.id, members },
@@ -75,8 +75,8 @@ export async function inspect(
     ...(lineage && { lineage }),
     hashes,
     pauses,
-    disk,
-    isDiskUnknown: dataDir?.isGuess === false && disk === undefined,
+    ...local,
+    isDiskUnknown: dataDir?.isGuess === false && local?.disk === undefined,
     warnings,
   };
 }

@@ -11,7 +11,7 @@ import { isUnanswered } from './first-contact.ts';
 export async function findOtherMembers(dialer: Dialer, given: Responders): Promise<Responder[]> {
   const { dataDir, discoverMembers, endpoints } = dialer.settings;
   if (dataDir === undefined || !discoverMembers) return [];
-  const read = () => Promise.all([readWalState(dataDir.path), readListedMembers(dataDir.path)]);
+  const read = async () => [await readWalState(dataDir.path), await readListedMembers(dataDir.path)] as const;
   const [owner, members = []] = (await withDiskTimeout(read).catch(() => undefined)) ?? [];
   const own = members.find(({ id }) => id === owner?.memberId);
   if (owner === undefined || own === undefined) return [];

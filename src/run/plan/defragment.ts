@@ -9,6 +9,7 @@ import {
 } from '../../etcd/types.ts';
 import { getMinorVersion, explainDefragRefusal, explainDefragRisk } from '../../etcd/versions.ts';
 import { formatMebibytes, formatPercent } from '../../util/format.ts';
+import { HEADROOM } from '../../util/fs.ts';
 import { computeGain, computeWorstSize, describeGrowth, reachesQuota } from './expected-size.ts';
 import { findExpectedExcess, ignoresMaxPause } from './pause.ts';
 import { getQuota, isTooFullToDisarm, NEARLY_FULL_USAGE, reachesUsage, TARGET_USAGE } from './quota.ts';
@@ -141,7 +142,7 @@ export function decideMember(
       `not needed: ${[...rules.flatMap(({ text }) => text ?? []), ...result].join('; ')}`,
     );
   }
-  const full = findDiskProblem(member, cluster, trustedSize);
+  const full = findDiskProblem(member, cluster, policy, trustedSize);
   if (full !== undefined) return refuse(cluster.isDiskUnknown ? 'etcd-disk-unknown' : 'etcd-disk-full', full);
   return proceed(`${reached.text}, ${formatMebibytes(computeGain(status, trustedSize))} can be reclaimed`);
 }
@@ -243,28 +244,33 @@ export const isDefragmented = (before: MemberStatus, after: MemberStatus): boole
   // Under NOSPACE, `before` can count as used what a compaction has freed.
   (getUnusedBytes(after) <= getUnusedBytes(before) / 2 || after.dbSize < before.dbSizeInUse);
 
-/** 15 % more than the new file: for the file system itself, and for what etcd writes meanwhile. */
-const HEADROOM = 1.15;
-
 /**
  * How much of a member's disk has to be free for its defragmentation, which writes the live data a second time. If the disk
  * is full, etcd stops.
  */
 export const computeDiskReserve = ({ status }: Member, expected = 0): number =>
-  Math.ceil(Math.max(status?.dbSizeInUse ?? 0, expected) * HEADROOM);
+  Math.ceil(Math.max(status?.dbSizeInUse ?? 0, expected) * (1 + HEADROOM));
 
 /**
  * Why the member's disk may be too full for a defragmentation; undefined if it is not, or if no disk is known. Nodes are usually
- * built alike, so the disk of this node counts for every member. At NOSPACE, the others are worth a try.
+ * built alike, so the disk of this node counts for every member. At NOSPACE, the others are worth a try, unless this node's file
+ * keeps the alarm on anyway.
  */
-export function findDiskProblem(member: Member, cluster: Sizing, expected?: number): string | undefined {
+export function findDiskProblem(
+  member: Member,
+  cluster: Sizing,
+  policy: Pick<Policy, 'quotaBytes'>,
+  expected?: number,
+): string | undefined {
   const { disk, isDiskUnknown, members = [] } = cluster;
   if (isDiskUnknown)
     return "the free space of ETCD_DATA_DIR could not be checked: set it to etcd's data directory on this node, or unset it";
   if (disk === undefined) return undefined;
   const isOwn = (disk.memberId ?? member.id) === member.id;
-  if (!isOwn && isAtNoSpace(cluster)) return undefined;
   const owner = isOwn ? member : (members.find(({ id }) => id === disk.memberId) ?? member);
+  const quota = getQuota(owner, cluster, policy);
+  const staysFull = quota.kind === 'known' && isTooFullToDisarm(owner.status?.dbSize ?? 0, quota);
+  if (!isOwn && isAtNoSpace(cluster) && !staysFull) return undefined;
   const reserve = computeDiskReserve(owner, expected);
   if (disk.free >= reserve) return undefined;
   const shortage =

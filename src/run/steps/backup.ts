@@ -23,7 +23,9 @@ import { type BackupGuarantee, findConfirmedSkip } from '../gate.ts';
 import type { BackupSource } from '../plan/backup.ts';
 import { describeComparison } from '../plan/health.ts';
 import type { StepResult } from '../plan/steps.ts';
-import { describeStore, isStoreTight, makeRoom } from '../space.ts';
+import { findTightSpace } from '../space/measure.ts';
+import { makeRoom } from '../space/room.ts';
+import { describeShortage, describeStore } from '../space/warn.ts';
 import { OutvotedSource } from './backup/compare.ts';
 import { type LimitedRun, type TakenBackup, takeBackup } from './backup/take.ts';
 
@@ -82,7 +84,7 @@ export async function backUp(run: Run): Promise<BackupResult> {
 
 /** The prune step does not count the backups that this step has deleted. */
 function describeRoom({ recorder }: Run): string[] {
-  const count = recorder.state.deletedForRoom ?? 0;
+  const count = recorder.state.room?.deleted ?? 0;
   return count > 0 ? [`${pluralize(count, 'old backup')} deleted first to make room`] : [];
 }
 
@@ -114,7 +116,10 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
   try {
     // First of all: what dead runs left behind may be what fills the disk.
     await removeLeftovers(limited);
-    shortage = await withAbort(makeRoom(limited), signal).catch(ignoreStoreFailure);
+    const tight = await withAbort(makeRoom(limited), signal).catch(ignoreStoreFailure);
+    const hasDeleted = Boolean(run.recorder.state.room?.deleted);
+    shortage =
+      tight?.obstacle ?? (tight && !hasDeleted ? describeShortage(run, tight.space, true) : undefined);
     await limited.store.prepare();
     try {
       return await backUpFrom(limited, best);
@@ -147,14 +152,14 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
 const isSnapshotName = (name: string): boolean => parseBackupName(name) !== undefined;
 
 /**
- * Deletes temporary files that are older than a backup may take: no run still writes them. If space is short, the holder of the
- * lock also deletes newer snapshots. Otherwise it leaves them, because they can belong to another cluster with this name.
+ * Deletes temporary files that are older than a backup may take: no run still writes them. If the backup may not fit, the
+ * holder of the lock also deletes newer snapshots. Otherwise it leaves them: they can belong to `copy`, or to another cluster.
  */
 async function removeLeftovers(run: Run): Promise<void> {
   const { store, config, lock, log, signal } = run;
   const remove = async (): Promise<string[]> => {
     const old = await store.removeLeftovers(config.backup.timeoutMs, isBackupFile);
-    const isShort = await withAbort(isStoreTight(run), signal).catch(ignoreStoreFailure);
+    const isShort = await withAbort(findTightSpace(run, 1), signal).catch(ignoreStoreFailure);
     if (lock.identity === undefined || !isShort) return old;
     // Of any age: the clock of a share can be ahead.
     return [...old, ...(await store.removeLeftovers(-Infinity, isSnapshotName))];

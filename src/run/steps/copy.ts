@@ -33,8 +33,8 @@ import type { Run, RunContext } from '../context.ts';
 import { reportLosses, warnOfEndedHolds } from '../loss.ts';
 import { decidePrune } from '../plan/backup.ts';
 import { filterAlarms } from '../plan/health.ts';
+import { checkReserve, findReserves } from '../space/reserve.ts';
 import type { CopyReport } from '../state.ts';
-import { checkReserve, findReserve } from './backup/reserve.ts';
 
 /**
  * Copies the backup of this run to the second store, and then what is missing there. The cluster is not involved any more, so
@@ -201,8 +201,9 @@ async function copyOne(
   copies: readonly CatalogEntry[],
 ): Promise<undefined> {
   const { name, storedSize } = original.entry;
-  // The size of a copy is known, so only etcd and kubelet need a reserve.
-  const reserve = await withAbort(findReserve({ cluster, config }, copy.config, 0), signal);
+  // The size of a copy is known, so only etcd and kubelet need a reserve. No outage waits for a copy.
+  const reserves = findReserves({ cluster, config }, copy.config, { snapshotBytes: 0, isUrgent: false });
+  const { hard, soft: reserve = hard } = await withAbort(reserves, signal);
   if (reserve.bytes > 0) await checkReserve(to.store, reserve, storedSize ?? 0);
   const there = copies.find((one) => one.name === name);
   const onRead = createProgressReporter(storedSize ?? 0, ({ percent }) =>

@@ -130,7 +130,7 @@ function findObstacle(
   const { compact, defragment, disarm } = plan.steps;
   const blocker =
     (config.compaction.enabled ? [defragment, disarm] : [compact]).find((step) => !step.do)?.reason ??
-    getVoters(cluster).flatMap((member) => findDiskProblem(member, cluster) ?? [])[0];
+    getVoters(cluster).flatMap((member) => findDiskProblem(member, cluster, config) ?? [])[0];
   if (blocker !== undefined) return `NOSPACE would stay, because ${blocker}`;
   if (usage === undefined)
     return config.backup.checkStructure

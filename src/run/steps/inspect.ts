@@ -1,9 +1,10 @@
 import type { Config } from '../../config/config.ts';
 import { compareWithoutLock } from '../../etcd/cluster/consistency.ts';
-import { type ClusterClient, discover } from '../../etcd/cluster/discover.ts';
+import type { ClusterClient } from '../../etcd/cluster/discover.ts';
 import { inspect } from '../../etcd/cluster/inspect.ts';
 import { readMembers } from '../../etcd/cluster/members.ts';
 import { type ClusterStatus, isDeferred } from '../../etcd/types.ts';
+import { awaitVoters } from '../absent-voters.ts';
 import { describeComparison } from '../plan/health.ts';
 import type { StepResult } from '../plan/steps.ts';
 import type { RunContext } from '../context.ts';
@@ -15,9 +16,10 @@ import { addTimeline } from '../timeline.ts';
  */
 export async function inspectCluster(
   config: Config,
-  { recorder, signal }: RunContext,
+  context: RunContext,
 ): Promise<StepResult & { client: ClusterClient; cluster: ClusterStatus }> {
-  const client = await discover(config.etcd, signal);
+  const { recorder, signal } = context;
+  const client = await awaitVoters(config, context);
   try {
     recorder.record({ cluster: { name: config.clusterName ?? client.id, id: client.id } });
     const cluster = await readCluster(config, client, signal, { isReadOnly: config.dryRun });

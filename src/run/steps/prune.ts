@@ -12,6 +12,7 @@ import { skip } from '../plan/decision.ts';
 import { filterAlarms } from '../plan/health.ts';
 import type { StepResult } from '../plan/steps.ts';
 import type { RunRecorder } from '../recorder.ts';
+import { returnReserve } from '../space/room.ts';
 
 /**
  * Deletes the backups that no rule keeps, now that this run's own backup is verified. One run deletes a few hundred.
@@ -46,10 +47,11 @@ export async function prune(
 }
 
 async function deleteOutdated(
-  { store, cluster, config, isRescue, recorder, log }: Run,
+  run: Run,
   own: VerifiedBackup,
   losses: LossDecision | undefined,
 ): Promise<StepResult> {
+  const { store, cluster, config, isRescue, recorder, log } = run;
   const repository = toRepository({ store, config, cluster });
   const { manifest } = own;
   const { keep, copy } = config.backup;
@@ -94,9 +96,11 @@ async function deleteOutdated(
   ];
   const ofThem = uncounted.length > 0 ? ` (${uncounted.join(', ')})` : '';
   const later = left > 0 ? `, ${left} left to later runs` : '';
-  recorder.record({ backups: kept + retained.length + left });
-  const reason = `${pluralize(removed.length, 'backup')} deleted, ${kept} kept${ofThem}${describeRetained(retained)}${later}`;
-  return removed.length + retained.length > 0 ? { status: 'done', reason } : skip('step-not-needed', reason);
+  const replaced = await returnReserve(run, manifest.name, losses);
+  const deleted = removed.length + replaced;
+  recorder.record({ backups: kept - replaced + retained.length + left });
+  const reason = `${pluralize(deleted, 'backup')} deleted, ${kept - replaced} kept${ofThem}${describeRetained(retained)}${later}`;
+  return deleted + retained.length > 0 ? { status: 'done', reason } : skip('step-not-needed', reason);
 }
 
 /** Backups that no rule keeps, but that the store does not let this run delete. */

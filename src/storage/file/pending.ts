@@ -7,7 +7,7 @@ import { NotRegular, openRegular } from '../../util/bounded.ts';
 import { ignoreErrors, syncDirectory } from '../../util/fs.ts';
 import { type BorrowedChunk, type Chunks, createBufferRing, toBorrowedChunk } from '../../util/streams.ts';
 import { nameTakenError, type PendingFile, StoreError } from '../store.ts';
-import { runBlocking, waitForCleanup } from './blocking.ts';
+import { runBlocking, waitForCleanup } from '../../util/blocking.ts';
 import { runFileOperation, setMode } from './system.ts';
 
 /** Creates a temporary file in the directory, to be published there as `name`. The signal aborts every call, and `discard` a little later. */

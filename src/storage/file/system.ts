@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { getSystemCode, ignoreErrors, syncDirectory } from '../../util/fs.ts';
 import { DELETE_BACKUPS, type Explanation, FREE_UP_SPACE, StoreError } from '../store.ts';
 import { adviseOnDenial } from './access.ts';
-import { runBlocking } from './blocking.ts';
+import { runBlocking } from '../../util/blocking.ts';
 
 // Explains the errors of the operating system, and creates the store's directories.
 

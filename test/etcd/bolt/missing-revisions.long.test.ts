@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readdir, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { TRAILER_BYTES } from '../../../src/backup/verify.ts';
 import { createStructureReader } from '../../../src/bolt/structure.ts';
@@ -13,7 +13,7 @@ import { runJob } from '../../support/process/run-job.ts';
 import { assertCommandEnded, runCommand } from '../../support/process/run-command.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
-import { assertAvoided, maintain } from '../../support/run/diverged.ts';
+import { assertAvoided } from '../../support/run/diverged.ts';
 import { etcdutl } from '../../support/tools/tools.ts';
 import { RELEASED_IDENTITY } from '../../support/backups/released-store.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
@@ -88,6 +88,7 @@ for (const version of ['3.4', '3.5', '3.6', '3.7'] as const)
     const raised = ['--bump-revision=1000000000', '--mark-compacted', `--data-dir=${member.dataDir}`];
     await runProgram(await etcdutl(version), ['snapshot', 'restore', path, ...raised]);
     await member.start();
+    member.id = (await member.status()).memberId;
     await assertComplete(cluster, 'a raised revision');
     await fillRevisions(cluster, 300);
     await assertComplete(cluster, 'writes after a raised revision');
@@ -101,8 +102,11 @@ test('no stored sample has a gap', async (t) => {
   await using folder = await scratchFolder('samples');
   for (const [index, name] of files.entries()) {
     const output = join(folder.path, `${index}.db`);
-    const env = { BACKUP_AGE_IDENTITY_FILE: RELEASED_IDENTITY };
-    assertCommandEnded(await runCommand(['fetch', join(root, name), output], env), 0);
+    const env = {
+      BACKUP_STORE: join(root, dirname(name), '..'),
+      BACKUP_AGE_IDENTITY_FILE: RELEASED_IDENTITY,
+    };
+    assertCommandEnded(await runCommand(['fetch', basename(name), output], env), 0);
     assert.equal((await readStructure(output)).loss, undefined, name);
   }
   t.diagnostic(`${files.length} samples`);

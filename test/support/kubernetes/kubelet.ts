@@ -16,6 +16,8 @@ export interface KubeletOptions {
   taints: { key: string; effect: string }[];
   /** The directory of static pod manifests on the machine. */
   staticPods?: string;
+  /** The eviction threshold of its disk. By default it is low, because the machine's disk can be nearly full. */
+  minFree?: string;
 }
 
 type Api = Pick<ApiServer, 'authority' | 'kubeconfigFor' | 'kubectl'>;
@@ -52,7 +54,7 @@ export async function startKubelet(machine: Machine, api: Api, options: KubeletO
 }
 
 async function settings(api: Api, options: KubeletOptions): Promise<object> {
-  const { name, address, folder, socket, cgroup, taints, staticPods } = options;
+  const { name, address, folder, socket, cgroup, taints, staticPods, minFree = '1%' } = options;
   const serving = await api.authority.server({ name: `kubelet-serving-${name}`, hosts: [address] });
   const resolvConf = join(folder, 'resolv.conf');
   await writeFile(resolvConf, 'nameserver 127.0.0.1\n'); // the machine may have none
@@ -84,7 +86,7 @@ async function settings(api: Api, options: KubeletOptions): Promise<object> {
     resolvConf,
     clusterDNS: ['10.96.0.10'],
     imageGCHighThresholdPercent: 100, // never collect images: there is no registry to pull them from again
-    evictionHard: { 'memory.available': '100Mi', 'nodefs.available': '1%', 'imagefs.available': '1%' },
+    evictionHard: { 'memory.available': '100Mi', 'nodefs.available': minFree, 'imagefs.available': '1%' },
     maxPods: 50,
   };
 }

@@ -25,6 +25,8 @@ export interface NodeOptions {
   taint?: boolean;
   /** If true, the node also has the kube-apiserver image. */
   kubeApiServerImage?: boolean;
+  /** A mounted disk for kubelet's directory and the backups. kubelet then evicts below 15 %, as by default. */
+  disk?: string;
 }
 
 /** Kubernetes on one control-plane node, laid out as kubeadm does it. */
@@ -63,7 +65,7 @@ export async function startNode(options: NodeOptions = {}): Promise<Node> {
   const etcdPki = join(kubernetes, 'pki/etcd');
   // What a pod writes into a file system in memory counts as memory of the pod, and kills it.
   const { path: disk } = stack.use(await scratchFolder('volumes', join(REPOSITORY, '.cache')));
-  const backups = join(disk, 'backups');
+  const backups = join(options.disk ?? disk, 'backups');
   await mkdir(backups);
   const etcd = stack.use(await startCluster({ ...options.etcd, tls: true, clientPort: ETCD_PORT }));
   await writeEtcdPki(etcd, etcdPki);
@@ -85,7 +87,8 @@ export async function startNode(options: NodeOptions = {}): Promise<Node> {
     await startKubelet(machine, api, {
       name: NAME,
       address,
-      folder: join(folder, 'kubelet'),
+      folder: join(options.disk ?? folder, 'kubelet'),
+      ...(options.disk !== undefined && { minFree: '15%' }),
       socket: containerd.socket,
       cgroup,
       taints,

@@ -115,7 +115,7 @@ describe('ETCD_DATA_DIR', () => {
   test('ETCD_DATA_DIR gives the free space of one member', async () => {
     await using folder = await scratchFolder('data');
     const warnings: Diagnostic[] = [];
-    const disk = await findDisk(await dataDir(folder.path), client, warnings);
+    const { disk } = await findDisk(await dataDir(folder.path), client, warnings);
     assert.equal(disk?.memberId, OWNER.memberId);
     assert.ok(disk.free > 0);
     assert.deepEqual(warnings, []);
@@ -125,10 +125,14 @@ describe('ETCD_DATA_DIR', () => {
     await using folder = await scratchFolder('data');
     const path = await dataDir(folder.path);
     await rm(join(path, 'member', 'wal'), { recursive: true });
-    assert.equal(await findDisk(path, client, []), undefined);
+    assert.deepEqual(await findDisk(path, client, []), {});
     await writeFile(join(path, 'member', 'snap', 'db'), '');
-    assert.equal((await findDisk(path, client, []))?.memberId, OWNER.memberId);
-    const unowned = await findDisk(path, { ...client, members: [fakeMember('a'), fakeMember('b')] }, []);
+    assert.equal((await findDisk(path, client, [])).disk?.memberId, OWNER.memberId);
+    const { disk: unowned } = await findDisk(
+      path,
+      { ...client, members: [fakeMember('a'), fakeMember('b')] },
+      [],
+    );
     assert.ok(unowned && unowned.free > 0 && unowned.memberId === undefined);
   });
 
@@ -139,7 +143,7 @@ describe('ETCD_DATA_DIR', () => {
     await chmod(path, 0);
     const user = process.geteuid?.();
     if (user === 0) process.seteuid?.(65_532);
-    const disk = await findDisk(path, client, []);
+    const { disk } = await findDisk(path, client, []);
     if (user === 0) process.seteuid?.(0);
     await chmod(path, 0o700);
     assert.equal(disk?.folder, path);
@@ -157,7 +161,7 @@ describe('ETCD_DATA_DIR', () => {
     ];
     for (const [given, cluster, mentioned] of wrong) {
       const warnings: Diagnostic[] = [];
-      assert.equal(await findDisk(given, cluster, warnings), undefined);
+      assert.deepEqual(await findDisk(given, cluster, warnings), {});
       assert.deepEqual(listCodes(warnings), ['etcd-disk-unknown']);
       assertMentions(warnings[0]?.message, mentioned);
     }

@@ -20,7 +20,7 @@ import type { Run } from '../../context.ts';
 import { createContentsChecker } from './check.ts';
 import { compareWithMembers, findMemberHash } from './compare.ts';
 import { checkForLoss } from '../../loss.ts';
-import { checkReserve, findReserve, withReserve } from './reserve.ts';
+import { checkReserve, findReserves, withReserve } from '../../space/reserve.ts';
 
 /** A run whose `signal` is also aborted by BACKUP_TIMEOUT. */
 export interface LimitedRun extends Run {
@@ -60,7 +60,8 @@ export async function takeBackup(task: BackupTask): Promise<TakenBackup> {
   let pendingFiles: PendingFile | undefined;
   try {
     await checkAnnouncement(task, snapshot);
-    const reserve = await withAbort(findReserve(task, config.backup.store, announcedBytes), signal);
+    const reserves = findReserves(task, config.backup.store, { snapshotBytes: announcedBytes });
+    const { hard: reserve } = await withAbort(reserves, signal);
     // The compressed size is not known yet, so the backup is tried until it reaches the reserve.
     await checkReserve(store, reserve, compression === 'none' ? announcedBytes : 0);
     pending = withReserve(await store.create(name, announcedBytes), store, reserve);
@@ -183,7 +184,19 @@ async function discard({ log }: Run, pending: PendingFile | undefined): Promise<
 }
 
 function createManifest(
-  { client, cluster, clusterName, config, redact, isRescue, lock, member, plan, version }: BackupTask,
+  {
+    client,
+    cluster,
+    clusterName,
+    config,
+    redact,
+    isRescue,
+    lock,
+    member,
+    plan,
+    recorder,
+    version,
+  }: BackupTask,
   name: string,
   { startedAt, clock, status: before, keys, revision }: Origin,
   {
@@ -224,6 +237,7 @@ function createManifest(
     ...(config.nodeName !== undefined && { node: config.nodeName }),
     ...(config.backup.hold !== undefined && { hold: config.backup.hold }),
     ...(isRescue && { rescue: true }),
+    ...(recorder.state.room?.shared?.isShort && { isStoreShort: true }),
     problems: listMessages(plan.problems).map(redact),
     createdBy: { name: 'etcd-upkeep', version },
   };

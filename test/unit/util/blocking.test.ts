@@ -3,7 +3,7 @@ import { closeSync, constants, openSync } from 'node:fs';
 import { mkdir, open, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { runBlocking } from '../../../src/storage/file/blocking.ts';
+import { runBlocking } from '../../../src/util/blocking.ts';
 import { FileStore } from '../../../src/storage/file/store.ts';
 import { runFileOperation } from '../../../src/storage/file/system.ts';
 import { runProgram } from '../../support/process/run-program.ts';

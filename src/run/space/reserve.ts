@@ -1,14 +1,14 @@
 import { stat } from 'node:fs/promises';
-import type { Config } from '../../../config/config.ts';
-import type { StoreConfig } from '../../../config/stores/store.ts';
-import { Failure } from '../../../errors.ts';
-import { type ClusterStatus, formatMember } from '../../../etcd/types.ts';
-import { runBlocking } from '../../../storage/file/blocking.ts';
-import { FREE_UP_SPACE, type PendingFile, type Store } from '../../../storage/store.ts';
-import { formatBytes, formatPercent } from '../../../util/format.ts';
-import { readSpace } from '../../../util/fs.ts';
-import { computeDiskReserve } from '../../plan/defragment.ts';
-import { filterAlarms } from '../../plan/health.ts';
+import type { Config } from '../../config/config.ts';
+import type { StoreConfig } from '../../config/stores/store.ts';
+import { Failure } from '../../errors.ts';
+import { type ClusterStatus, formatMember } from '../../etcd/types.ts';
+import { runBlocking } from '../../util/blocking.ts';
+import { FREE_UP_SPACE, type PendingFile, type Store } from '../../storage/store.ts';
+import { formatBytes, formatPercent } from '../../util/format.ts';
+import { HEADROOM, readSpace } from '../../util/fs.ts';
+import { computeDiskReserve } from '../plan/defragment.ts';
+import { filterAlarms } from '../plan/health.ts';
 
 /** What a backup leaves free on the disk of its store. */
 export interface Reserve {
@@ -17,31 +17,42 @@ export interface Reserve {
   reason: string;
 }
 
+export interface Reserves {
+  /** A backup fails instead of using it. */
+  hard: Reserve;
+  /** Set if etcd or kubelet shares the disk. It includes `hard`, and limits how many backups are kept. */
+  soft?: Reserve | undefined;
+}
+
 interface Target {
   cluster: ClusterStatus;
-  config: Pick<Config, 'isInKubernetes' | 'terminationLog'>;
+  config: Pick<Config, 'isInKubernetes' | 'terminationLog' | 'evictionThreshold'>;
 }
 
-/** Of the snapshot's size: for the manifest, the file system itself, and other writes meanwhile. */
-const HEADROOM = 0.15;
+interface Sizes {
+  snapshotBytes: number;
+  /** What the backups on that disk take. */
+  ownBytes?: number;
+  /** Whether the backup is needed to end an outage. By default, at NOSPACE. */
+  isUrgent?: boolean;
+}
 
-/** The largest reserve that the disk of a store needs: for any backup, for etcd, or for kubelet. */
-export async function findReserve(
+/** What the disk of a store has to keep free: for any backup, for etcd, and for kubelet. */
+export async function findReserves(
   { cluster, config }: Target,
   store: StoreConfig,
-  snapshotBytes: number,
-): Promise<Reserve> {
-  const least = { bytes: Math.ceil(snapshotBytes * HEADROOM), reason: 'for other writes' };
+  { snapshotBytes, ownBytes = 0, isUrgent = filterAlarms(cluster, 'NOSPACE').length > 0 }: Sizes,
+): Promise<Reserves> {
+  const headroom = { bytes: Math.ceil(snapshotBytes * HEADROOM), reason: 'for other writes' };
   const disk = store.kind === 'file' ? await readDisk(store.directory) : undefined;
-  if (disk === undefined) return least;
-  // An outage is worse than an eviction, or than a defragmentation that this node cannot do.
-  const isOutage = filterAlarms(cluster, 'NOSPACE').length > 0;
-  const others = [
-    findEtcdReserve(cluster, disk, isOutage),
-    isOutage ? undefined : await findKubeletReserve(config, disk),
-  ];
-  return others.reduce<Reserve>((most, one) => (one && one.bytes > most.bytes ? one : most), least);
+  const etcd = disk && findEtcdReserves(cluster, disk, isUrgent);
+  const kubelet = disk && (await findKubeletReserve(config, disk, ownBytes));
+  const hard = findLargest(headroom, etcd?.hard);
+  return { hard, soft: etcd || kubelet ? findLargest(hard, etcd?.soft, kubelet) : undefined };
 }
+
+const findLargest = (first: Reserve, ...others: (Reserve | undefined)[]): Reserve =>
+  others.reduce<Reserve>((most, one) => (one && one.bytes > most.bytes ? one : most), first);
 
 interface Disk {
   device: number;
@@ -64,38 +75,51 @@ const USUAL_WAL_FILES = 7;
 /** etcd keeps more files until its next Raft snapshot. */
 const MIN_SPARE_WAL_FILES = 2;
 
-function findEtcdReserve(
+function findEtcdReserves(
   { members, disk }: ClusterStatus,
   store: Disk,
-  isOutage: boolean,
-): Reserve | undefined {
+  isUrgent: boolean,
+): Reserves | undefined {
   if (disk?.device !== store.device) return undefined;
   const member = members.find(({ id }) => id === disk.memberId);
   // A member that is unknown or does not respond holds as much as the others.
   const copy = Math.max(...(member?.status ? [member] : members).map((one) => computeDiskReserve(one)));
   const walFiles = Math.max(MIN_SPARE_WAL_FILES, USUAL_WAL_FILES - (disk.walFiles ?? USUAL_WAL_FILES));
+  const wal = (isUrgent ? 1 : walFiles) * WAL_FILE_BYTES;
+  const name = member ? formatMember(member) : 'a member';
   return {
-    bytes: isOutage ? WAL_FILE_BYTES : copy + walFiles * WAL_FILE_BYTES,
-    reason: `for etcd, because ${member ? formatMember(member) : 'a member'} uses this disk, too, and stops if it is full`,
+    hard: { bytes: wal, reason: `for etcd, because ${name} uses this disk, too, and stops if it is full` },
+    soft: {
+      bytes: wal + copy,
+      reason: `for the WAL and a defragmentation of ${name}, which uses this disk, too`,
+    },
   };
 }
 
-/** kubelet's defaults for the disk of the images and for that of the node, and those of k3s and RKE2. Highest first. */
-const EVICTION_THRESHOLDS = [0.15, 0.1, 0.05];
+/** kubelet's default for the node's disk if the images have their own, and that of k3s and RKE2. */
+const LOWER_THRESHOLDS = [0.1, 0.05];
 /** The manifest and BACKUP_FILES are written after the last check. */
 const SMALL_FILES_BYTES = 2 ** 20;
 const KUBELET_DIRECTORY = '/var/lib/kubelet';
 
-/** A pod cannot read kubelet's settings. A threshold that the disk is already below is evidently not in use, or has done its harm. */
-async function findKubeletReserve(config: Target['config'], store: Disk): Promise<Reserve | undefined> {
+/**
+ * A pod cannot read kubelet's settings. A threshold that the disk would be below even without the backups is evidently not in
+ * use, or has done its harm.
+ */
+async function findKubeletReserve(
+  { isInKubernetes, terminationLog, evictionThreshold }: Target['config'],
+  store: Disk,
+  ownBytes: number,
+): Promise<Reserve | undefined> {
   // kubelet mounts a pod's termination log from its own directory.
-  const kubelet = await readDisk(config.isInKubernetes ? config.terminationLog : KUBELET_DIRECTORY);
+  const kubelet = await readDisk(isInKubernetes ? terminationLog : KUBELET_DIRECTORY);
   // A directory with a quota reports the quota as its size.
   if (kubelet?.device !== store.device || kubelet.size !== store.size) return undefined;
-  const threshold = EVICTION_THRESHOLDS.find((share) => store.free >= share * store.size);
-  if (threshold === undefined) return undefined;
+  const threshold =
+    [evictionThreshold, ...LOWER_THRESHOLDS].find((share) => store.free + ownBytes >= share * store.size) ??
+    0;
   return {
-    bytes: Math.ceil(threshold * store.size) + SMALL_FILES_BYTES,
+    bytes: threshold && Math.ceil(threshold * store.size) + SMALL_FILES_BYTES,
     reason: `for kubelet, which can evict pods if less than ${formatPercent(threshold)} of this disk is free`,
   };
 }

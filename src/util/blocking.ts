@@ -1,5 +1,5 @@
 import { dirname } from 'node:path';
-import { pause, withAbort } from '../../util/async.ts';
+import { pause, withAbort } from './async.ts';
 
 // A call to a file system can block forever, as on a hard NFS mount whose server is gone. Nothing can cancel it.
 

@@ -1,0 +1,260 @@
+import assert from 'node:assert/strict';
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, type TestContext, test } from 'node:test';
+import type { Report } from '../../src/run/report.ts';
+import { listBackups } from '../support/backups/dated-store.ts';
+import { setAlarm } from '../support/etcd/alarm.ts';
+import { startCluster } from '../support/etcd/cluster.ts';
+import { deleteAll, fill } from '../support/etcd/fill.ts';
+import { waitForStableSize } from '../support/etcd/stable-size.ts';
+import { shiftClock } from '../support/process/fake-clock.ts';
+import { runJob } from '../support/process/run-job.ts';
+import { assertSteps } from '../support/run/assertions.ts';
+import { checkSpace, createPod } from '../support/run/node-disk.ts';
+import { getReport } from '../support/run/report.ts';
+import { startWebhook } from '../support/run/webhook.ts';
+import { createExt4Disk, WITH_LOOP } from '../support/stores/ext4-disk.ts';
+import { flipBit } from '../support/util/chunks.ts';
+import { assertMentions } from '../support/util/mentions.ts';
+import { MIB } from '../support/util/units.ts';
+
+// On a disk that kubelet or etcd shares, a reserve limits how many backups are kept, and does not stop the newest.
+
+const GIB = 1024 * MIB;
+const NIGHTS = 30;
+/** The database, and a backup of it. */
+const SIZE = 4.2e6;
+const DATA = { keys: 200, valueBytes: 20_000 };
+
+type Env = Record<string, string>;
+
+/** A node with a disk of 40 GiB, and the default rules. */
+async function createNode(t: TestContext, settings: Env = {}, { hasEtcd = false, size = 1 } = {}) {
+  const stack = new AsyncDisposableStack();
+  const disk = stack.use(await createExt4Disk(40 * GIB));
+  const quotaBytes = 32 * MIB;
+  const cluster = stack.use(await startCluster({ size, quotaBytes, ...(hasEtcd && { dataDir: disk.path }) }));
+  const chat = stack.use(await startWebhook());
+  await fill(cluster, DATA);
+  await waitForStableSize(cluster);
+  // With a shifted clock, a guessed directory would look like an old copy.
+  const own = hasEtcd && { ETCD_DATA_DIR: cluster.member(0).dataDir };
+  const env: Env = { ...(await createPod(cluster, disk)), ...chat.env, ...own, ...settings };
+  const reports: Report[] = [];
+  let day = 0;
+  const today = async (): Promise<Env> => ({ ...env, ...(await shiftClock(day)) });
+  const list = async () =>
+    (await listBackups({ path: String(env.BACKUP_STORE), async [Symbol.asyncDispose]() {} })).toSorted();
+
+  /** Runs a command at the current date. */
+  async function run(more: Env = {}, command = 'run'): Promise<Report> {
+    const report = getReport(await runJob({ ...(await today()), ...more }, { args: [command] }));
+    reports.push(report);
+    return report;
+  }
+  async function passNights(count: number, before?: () => Promise<unknown>): Promise<void> {
+    for (let night = 0; night < count; night += 1) {
+      day += 1;
+      await before?.();
+      await run();
+    }
+    const [exits, kept] = [reports.map(({ exitCode }) => exitCode).join(''), (await list()).length];
+    t.diagnostic(
+      `exit codes ${exits}, ${kept} backups, ${((await disk.readFree()) / disk.size).toFixed(5)} free`,
+    );
+    assert.match(exits, /^0+$/);
+  }
+  /** Leaves this share of the disk free, and room for so many backups. */
+  const leave = (share: number, backups = 0) => disk.leaveFree(share * disk.size + MIB + backups * SIZE);
+  const isAbove = async (share: number) => (await disk.readFree()) >= share * disk.size;
+  return Object.assign(stack, {
+    disk,
+    cluster,
+    chat,
+    env,
+    reports,
+    today,
+    list,
+    run,
+    passNights,
+    leave,
+    isAbove,
+  });
+}
+
+describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
+  test('with room for five and a half backups, every night succeeds, and the chat hears of it once a week', async (t) => {
+    await using node = await createNode(t, { NODE_NAME: 'cp-2' });
+    await node.leave(0.15, 5.5);
+    await node.passNights(NIGHTS, async () => assert.ok(await node.isAbove(0.15)));
+    const { reports } = node;
+    assert.deepEqual(
+      await node.list(),
+      reports.slice(-5).map(({ backup }) => backup?.name),
+    );
+    assert.ok(reports.every(({ warningCodes }) => warningCodes.join() === 'store-full'));
+    assert.equal(reports[4]?.limitedBySpace, undefined);
+    assert.deepEqual(reports[5]?.limitedBySpace, { backups: 5, wanted: 10, isNew: true });
+    assertMentions(reports[5].warnings[0], 'cp-2', '/on/node', 'kubelet');
+    const posted = node.chat.take();
+    assert.ok(posted.length >= 4 && posted.length <= 5, String(posted.length));
+    assertMentions(posted[0]?.text, 'store-full', '5 backups', 'about 10');
+    assert.equal(await checkSpace(await node.today()), 'warning');
+
+    // Each part of the advice ends the warning.
+    const lower = { BACKUP_KEEP_LAST: '5' };
+    for (let count = 0; count < 2; count += 1) assert.deepEqual((await node.run(lower)).warnings, []);
+    assert.ok(await node.isAbove(0.15));
+    await node.leave(0.2);
+    assert.deepEqual((await node.run()).warnings, []);
+  });
+
+  test("with k3s' threshold, 15 % and two backups free are no limit, and 5 % are", async (t) => {
+    await using node = await createNode(t, { BACKUP_EVICTION_THRESHOLD: '0.05' });
+    await node.leave(0.15, 2.5);
+    await node.passNights(NIGHTS);
+    assert.ok(node.reports.every(({ warnings }) => warnings.length === 0));
+    const { length } = await node.list();
+    assert.ok(length >= 9);
+    await node.leave(0.05, 0.5);
+    await node.passNights(3);
+    assert.ok(await node.isAbove(0.05));
+  });
+
+  test('a threshold of 0 reserves nothing for kubelet', async (t) => {
+    await using node = await createNode(t, { BACKUP_EVICTION_THRESHOLD: '0' });
+    await node.leave(0.05, 0.5);
+    await node.passNights(4);
+    assert.deepEqual([(await node.list()).length, node.reports.flatMap(({ warnings }) => warnings)], [4, []]);
+  });
+
+  test('without room for a single backup, two are kept', async (t) => {
+    await using node = await createNode(t);
+    await node.leave(0.15, 0.5);
+    await node.passNights(6);
+    assert.equal((await node.list()).length, 2);
+    assert.ok(node.chat.take().length > 0);
+  });
+
+  for (const [what, share, backups] of [
+    ['keeps it just above the threshold', 0.15, 0.1],
+    ['keeps it just below the threshold', 0.15, -1.5],
+    ['leaves half a backup', 0, 0.5],
+  ] as const)
+    test(`a process that ${what} does not empty the store`, async (t) => {
+      await using node = await createNode(t);
+      await node.passNights(6);
+      await node.passNights(share === 0 ? 10 : NIGHTS - 6, () => node.leave(share, backups));
+      assert.equal((await node.list()).length, 6);
+    });
+
+  test('a process that fills the disk fails the backup, and costs none', async (t) => {
+    await using node = await createNode(t);
+    await node.passNights(4);
+    const before = await node.list();
+    await node.disk.leaveFree(64 * 1024);
+    for (let count = 0; count < 2; count += 1) assert.equal((await node.run()).errorCode, 'store-full');
+    assert.deepEqual(await node.list(), before);
+  });
+
+  test('a database that grows fivefold replaces as many backups as it needs', async (t) => {
+    await using node = await createNode(t);
+    await node.leave(0.15, 12.5);
+    await node.passNights(9);
+    await fill(node.cluster, { ...DATA, prefix: '/registry/secrets/', keys: 4 * DATA.keys });
+    await waitForStableSize(node.cluster);
+    await node.passNights(NIGHTS - 9, async () => assert.ok(await node.isAbove(0.15)));
+    assert.equal((await node.list()).length, 2);
+  });
+
+  test('the backup before a loss of data stays, and so does a held one', async (t) => {
+    await using node = await createNode(t);
+    await fill(node.cluster, { prefix: '/registry/secrets/', keys: 1000, valueBytes: 10 });
+    await node.leave(0.15, 5.5);
+    const held = (await node.run({ BACKUP_HOLD: 'upgrade' })).backup?.name;
+    await node.passNights(7);
+    const lastGood = node.reports.at(-1)?.backup?.name;
+    await deleteAll(node.cluster, '/registry/secrets/');
+    await node.passNights(NIGHTS - 8);
+    assert.deepEqual((await node.list()).slice(0, 2), [held, lastGood]);
+    assert.ok(await node.isAbove(0.15));
+  });
+
+  test('nothing is replaced if the rules keep all, or while the data is in doubt', async (t) => {
+    await using node = await createNode(t);
+    await node.passNights(3);
+    await node.leave(0.15, 0.5);
+    const { exitCode, limitedBySpace } = await node.run({ BACKUP_KEEP_LAST: '0' });
+    assert.deepEqual([exitCode, limitedBySpace], [0, { backups: 4, wanted: 0, isNew: true }]);
+    await setAlarm(node.cluster, 'CORRUPT');
+    assertSteps(await node.run(), { backup: 'done', prune: 'refused' });
+    assert.equal((await node.list()).length, 5);
+  });
+
+  test('if the newest backup is damaged, an old one goes only after the new one is verified', async (t) => {
+    await using node = await createNode(t);
+    await node.passNights(3);
+    const newest = join(String(node.env.BACKUP_STORE), 'prod', (await node.list()).at(-1) ?? '');
+    await writeFile(newest, flipBit(await readFile(newest), 100_000));
+    await node.leave(0.15, 0.5);
+    const report = await node.run();
+    assertSteps(report, { backup: 'done', prune: 'done' });
+    assert.doesNotMatch(report.steps.backup.reason, /deleted/);
+    assert.ok(await node.isAbove(0.15));
+  });
+
+  test('a rescue crosses the threshold and deletes no scheduled backup, and its backup goes first', async (t) => {
+    await using node = await createNode(t);
+    await node.passNights(12);
+    await node.leave(0.15, 2.5);
+    const scheduled = await node.list();
+    const rescue = { COMPACTION_ENABLED: '', DEFRAG_ENABLED: '' };
+    for (let count = 0; count < 3; count += 1) {
+      await node.cluster.etcdctl('put', '/registry/a', String(count));
+      await setAlarm(node.cluster, 'NOSPACE');
+      assertSteps(await node.run(rescue, 'guard'), { backup: 'done', disarm: 'done' });
+    }
+    assert.deepEqual((await node.list()).slice(0, -3), scheduled);
+    assert.ok(!(await node.isAbove(0.15)));
+    await node.passNights(NIGHTS - 12);
+    assert.ok((await node.list()).length >= 9 && (await node.isAbove(0.15)));
+    assert.ok(node.reports.every(({ limitedBySpace }) => limitedBySpace === undefined));
+  });
+
+  test('rescue backups that are a day old go before the oldest scheduled one', async (t) => {
+    await using node = await createNode(t);
+    await node.passNights(4);
+    const scheduled = await node.list();
+    for (let count = 0; count < 2; count += 1) {
+      await node.cluster.etcdctl('put', '/registry/a', String(count));
+      await setAlarm(node.cluster, 'NOSPACE');
+      await node.run({ COMPACTION_ENABLED: '', DEFRAG_ENABLED: '' }, 'guard');
+    }
+    await node.leave(0.15, 0.5);
+    await node.passNights(1);
+    assertMentions(node.reports.at(-1)?.steps.backup.reason, '1 old backup');
+    assert.deepEqual((await node.list()).slice(0, -1), scheduled);
+  });
+
+  test('the guard rescues a growing etcd before NOSPACE, although the disk is at its threshold', async (t) => {
+    await using node = await createNode(
+      t,
+      { COMPACTION_ENABLED: '', DEFRAG_ENABLED: '' },
+      { hasEtcd: true, size: 3 },
+    );
+    while ((await waitForStableSize(node.cluster)) < 0.83 * 32 * MIB)
+      await fill(node.cluster, { prefix: '/registry/loop/', keys: 1, valueBytes: 20_000, overwrites: 50 });
+    await node.leave(0.15, 1);
+    const eager = { DEFRAG_MIN_RECLAIM: '1Mi', COMPACTION_RETENTION: '10', DEFRAG_WAIT: '0s' };
+    assertSteps(await node.run(eager, 'guard'), { backup: 'done', defragment: 'done' });
+  });
+
+  test("on etcd's own disk, backups leave room for its WAL and a defragmentation", async (t) => {
+    await using node = await createNode(t, { TERMINATION_LOG: '/dev/null' }, { hasEtcd: true });
+    const reserved = 5 * 64e6 + 1.15 * SIZE;
+    await node.disk.leaveFree(reserved + 3.5 * SIZE);
+    await node.passNights(8, async () => assert.ok((await node.disk.readFree()) > reserved));
+    assert.equal((await node.list()).length, 3);
+  });
+});
