@@ -27,6 +27,8 @@ const defaults = {
   isInKubernetes: false,
   deadlineSeconds: undefined,
   lock: { ttlMs: 60_000, waitMs: 0 },
+  memberWaitMs: 0,
+  evictionThreshold: 0.15,
   consistencyCheck: true,
   backup: {
     enabled: true,
