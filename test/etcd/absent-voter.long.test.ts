@@ -27,7 +27,7 @@ for (const [what, member, seconds] of [
   ['the third node boots later', cluster.member(2), 25],
 ] as const)
   test(`a run maintains the cluster if ${what}`, async () => {
-    await fill(cluster, { keys: 20, valueBytes: 10_000, overwrites: 3 });
+    await fill(cluster, { keys: 20, valueBytes: 100_000, overwrites: 3 });
     await member.stop();
     const [result] = await Promise.all([
       runInNewStore(env),
@@ -47,6 +47,6 @@ test('if the member stays away, the run takes its backup after the wait, and no 
   for (const args of [['status'], ['check'], ['guard'], ['backup'], ['run', '--dry-run']]) {
     // The wait would be longer than the test's limit.
     const { code } = await runInNewStore({ ...impatient, MEMBER_WAIT: '10m' }, { args, timeoutMs: 60_000 });
-    assert.equal(code, 5, args.join(' '));
+    assert.equal(code, args.includes('--dry-run') ? 0 : 5, args.join(' '));
   }
 });
