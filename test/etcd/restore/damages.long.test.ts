@@ -2,8 +2,6 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { SEED } from '../../runner/seed.ts';
-import { createRandom } from '../../support/util/random.ts';
 import { type Damage, DAMAGES, editFile, PAGE_BYTES } from './damages.ts';
 import { countWrites, cutPower, judge, LOOKS_INTACT, takeProposal, WRITES } from './power-cut.ts';
 
@@ -47,22 +45,27 @@ const LOST_PAGES = [
   'db without pages in the middle',
   'db without its last pages',
 ] as const;
-const PAGES = 6;
 
 const readPage = (bytes: Buffer, page: number) => bytes.subarray(page * PAGE_BYTES, (page + 1) * PAGE_BYTES);
 
-/** Puts back one page of the earlier database that has changed since. */
+/** Lists the pages of the earlier database that have changed since. */
+async function listChangedPages({ reset }: Awaited<ReturnType<typeof cutPower>>): Promise<number[]> {
+  let changed: number[] = [];
+  await reset(async (member, earlier) => {
+    const [old, bytes] = [await readFile(join(earlier, 'snap/db')), await readFile(join(member, 'snap/db'))];
+    changed = Array.from({ length: old.length / PAGE_BYTES }, (_, page) => page).filter(
+      (page) => readPage(old, page).some(Boolean) && !readPage(old, page).equals(readPage(bytes, page)),
+    );
+  });
+  assert.ok(changed.length > 2);
+  return changed;
+}
+
 const revertPage =
-  (position: number): Damage =>
+  (page: number): Damage =>
   async (member, earlier) => {
     const old = await readFile(join(earlier, 'snap/db'));
-    await editFile(join(member, 'snap/db'), (bytes) => {
-      const changed = Array.from({ length: old.length / PAGE_BYTES }, (_, page) => page).filter(
-        (page) => readPage(old, page).some(Boolean) && !readPage(old, page).equals(readPage(bytes, page)),
-      );
-      const page = createRandom(SEED).shuffle(changed)[position % changed.length] ?? assert.fail();
-      readPage(old, page).copy(bytes, page * PAGE_BYTES);
-    });
+    await editFile(join(member, 'snap/db'), (bytes) => readPage(old, page).copy(bytes, page * PAGE_BYTES));
   };
 
 async function recover({ node, reset }: Awaited<ReturnType<typeof cutPower>>, damages: Damage[]) {
@@ -99,9 +102,9 @@ describe('the first proposal after a power cut', { concurrency: true }, () => {
           });
         });
 
-      for (let position = 0; position < PAGES; position += 1)
-        await t.test(`${version}: an earlier page, number ${position} of seed ${SEED}`, async (row) => {
-          const result = await recover(cut, [revertPage(position)]);
+      for (const page of await listChangedPages(cut))
+        await t.test(`${version}: the earlier page ${page}`, async (row) => {
+          const result = await recover(cut, [revertPage(page)]);
           row.diagnostic(JSON.stringify(result));
           assert.ok(
             result.writes >= Math.max(WRITES.backup, result.source === 'backup' ? 0 : result.byItself),
