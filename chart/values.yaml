@@ -491,6 +491,7 @@ prometheusRule:
     allClusters: false
     # -- Hours without a successful run before the alerts fire. If you leave this at 26 and runs are more than a day apart, the chart
     # uses the longest gap plus two hours, for example 170 for weekly runs. Any other number is used as it is.
+    # After this time, `status`, `check` and `fleet` report the backup as overdue, even without a PrometheusRule.
     noSuccessHours: 26
     # -- Minimum backup size ratio. A fraction from 0 to 1. With 0.5, the alert fires if a backup is less than half as large as the
     # database was at the previous run, or if etcd has fewer than half as many objects as a day earlier.

@@ -22,6 +22,7 @@ less. The chart's defaults are those of the program.
 {{- $_ := set $variables "LOCK_WAIT" .Values.lockWait }}
 {{- $_ := set $variables "MEMBER_WAIT" "2m" }}
 {{- end }}
+{{- $_ := set $variables "BACKUP_OVERDUE_AFTER" (printf "%sh" (include "etcd-upkeep.noSuccessHours" .)) }}
 {{- $stores := list .Derived.store }}
 {{- /* Without a second store, the job refuses all variables for it. */}}
 {{- if and .Derived.hasCopy (not $isGuard) }}

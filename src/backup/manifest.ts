@@ -148,6 +148,8 @@ const FIELDS = object({
   hold: optional(STRING),
   /** Whether `guard` started the run; missing if not. */
   rescue: FLAG,
+  /** BACKUP_OVERDUE_AFTER, for commands that lack the run's settings; missing if it is not set. */
+  overdueAfterMs: optional(COUNT),
   /** What was wrong with the cluster when the backup was taken, in words. */
   problems: list(STRING, MAX_PROBLEMS),
   createdBy: object({ name: oneOf('etcd-upkeep'), version: STRING }),

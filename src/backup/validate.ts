@@ -25,7 +25,7 @@ export interface Repository {
 export type OwnRepository = Repository & { clusterId: string };
 
 /** Why something is not a backup. `other-id`: it is a good one, but of a cluster with another ID. `archived`: unknown. */
-type Fault = 'incomplete' | 'unusable' | 'disagrees' | 'other-id' | 'archived';
+type Fault = 'incomplete' | 'unusable' | 'disagrees' | 'other-id' | 'archived' | 'ahead';
 
 /** What is known of a backup whose data file was not read. */
 export type ValidatedBackup = {
@@ -46,7 +46,7 @@ export type ValidatedBackup = {
     }
 );
 type GoodBackup = Extract<ValidatedBackup, { ok: true }>;
-type BadBackup = Extract<ValidatedBackup, { ok: false }>;
+export type BadBackup = Extract<ValidatedBackup, { ok: false }>;
 
 /** Validates one backup. A problem is returned instead of thrown, because it does not affect other backups. */
 export async function validateBackup(repository: Repository, entry: CatalogEntry): Promise<ValidatedBackup> {
@@ -130,6 +130,35 @@ export async function* validateInOrder(
     yield* await mapConcurrently(next, DEFAULT_CONCURRENCY, (entry) => validateBackup(repository, entry));
   }
 }
+
+/**
+ * Like `validateInOrder`, for a search of the newest good backup. That is usually the first one, so the first is read alone.
+ * A backup that is dated after `now` is not good: it would be the newest one until that time has come.
+ * @param entries newest first
+ */
+export async function* validateNewestFirst(
+  repository: Repository,
+  entries: readonly CatalogEntry[],
+  now: number,
+): AsyncGenerator<ValidatedBackup, void> {
+  const ahead = entries.filter((entry) => isAhead(entry, now));
+  yield* ahead.map(rejectAhead);
+  const dated = entries.slice(ahead.length);
+  for (const batch of [
+    dated.slice(0, 1),
+    dated.slice(1, DEFAULT_CONCURRENCY),
+    dated.slice(DEFAULT_CONCURRENCY),
+  ])
+    for await (const one of validateInOrder(repository, batch))
+      yield one.ok && isAhead({ at: new Date(one.manifest.finishedAt) }, now) ? rejectAhead(one.entry) : one;
+}
+
+const rejectAhead = (entry: CatalogEntry): BadBackup => ({
+  entry,
+  ok: false,
+  fault: 'ahead',
+  problem: AHEAD,
+});
 
 /** Like `validateBackup`, but returns the manifest. @throws Failure `backup` with the problem */
 export async function readManifest(repository: Repository, entry: CatalogEntry): Promise<Manifest> {
@@ -238,15 +267,12 @@ export async function findLatest(
   entries: readonly CatalogEntry[],
   now: number,
 ): Promise<Latest> {
-  const passedOver: SkippedBackup[] = entries
-    .filter((entry) => isAhead(entry, now))
-    .map(({ name }) => ({ name, problem: AHEAD }));
-  const dated = entries.slice(passedOver.length);
+  const passedOver: SkippedBackup[] = [];
   const good: GoodBackup[] = [];
-  let [unread, read] = [dated.length, 0];
-  for await (const one of validateInOrder(repository, dated)) {
+  let [unread, read] = [entries.length, 0];
+  for await (const one of validateNewestFirst(repository, entries, now)) {
     unread -= 1;
-    if (one.ok || one.fault !== 'incomplete') read += 1; // the manifest of an incomplete one is not read
+    if (one.ok || (one.fault !== 'incomplete' && one.fault !== 'ahead')) read += 1; // the others cost no request
     if (one.ok) good.push(one);
     else if (good.length === 0)
       passedOver.push({
@@ -265,7 +291,7 @@ export async function findLatest(
 }
 
 /** Whether a backup is dated after `now`, by more than clocks may differ. */
-export const isAhead = ({ at }: CatalogEntry, now: number): boolean =>
+export const isAhead = ({ at }: Pick<CatalogEntry, 'at'>, now: number): boolean =>
   at.getTime() > now + CLOCK_TOLERANCE_MS;
 
 /** The reason for skipping a backup that is dated in the future. */

@@ -30,13 +30,19 @@ export interface EtcdResult {
   clusterId?: string;
   /** Missing if etcd did not respond, or refused a request. */
   cluster?: ClusterStatus;
+  /** Set together with `cluster`. */
+  client?: ClusterClient;
 }
 
-/** Tests the members, the permissions and the state of the cluster. It only reads. */
-export async function checkEtcd(config: Config, signal: AbortSignal): Promise<EtcdResult> {
+/** Tests the members, the permissions and the state of the cluster. It only reads. `stack` closes the client. */
+export async function checkEtcd(
+  config: Config,
+  stack: DisposableStack,
+  signal: AbortSignal,
+): Promise<EtcdResult> {
   const found = await attempt(discover(config.etcd, signal));
   if (found instanceof Failure) return { findings: [failedWith('etcd', found)] };
-  using client = found;
+  const client = stack.use(found);
   const cluster = await attempt(readCluster(config, client, signal, { isReadOnly: true }));
   const members = cluster instanceof Failure ? await readMembers(client, signal) : cluster.members;
   const perMember = await Promise.all(
@@ -62,7 +68,7 @@ export async function checkEtcd(config: Config, signal: AbortSignal): Promise<Et
     ...checkQuota(cluster, config),
     ...checkDisk(cluster),
   );
-  return { findings, clusterId: client.id, cluster };
+  return { findings, clusterId: client.id, cluster, client };
 }
 
 function checkHealth({ name, id, learner, endpoint, status, problem }: Member): Finding {

@@ -18,6 +18,7 @@ import { createEncoding } from '../backup/publish.ts';
 import { findLatest, readManifest } from '../backup/validate.ts';
 import { withStoreLimit } from '../run/preview.ts';
 import { isStoreError, type Store } from '../storage/store.ts';
+import { assessBackups, type BackupTarget, formatNewest } from './backups.ts';
 import { checkEtcd, checkOwnCertificates, type EtcdResult } from './etcd.ts';
 import {
   attempt,
@@ -53,10 +54,11 @@ export async function checkSetup(
   const isStoreValid = canRead(readStore);
   // The plan of a compaction can read the store.
   const compaction = { ...config.compaction, enabled: config.compaction.enabled && isStoreValid };
+  using stack = new DisposableStack();
   const etcd: EtcdResult = isInvalid('ETCDCTL_')
     ? { findings: [skipped('etcd', INVALID)] }
-    : await checkEtcd({ ...config, compaction }, signal);
-  const { cluster, clusterId } = etcd;
+    : await checkEtcd({ ...config, compaction }, stack, signal);
+  const { client, cluster, clusterId } = etcd;
   const clusterName = isInvalid('CLUSTER_NAME') ? undefined : (config.clusterName ?? clusterId);
   const shared = { config, cluster, clusterName, signal };
 
@@ -65,6 +67,9 @@ export async function checkSetup(
   const second = checkSecondStore(shared, isCopyValid);
   // After a signal, each store still has to remove its probe.
   await waitForAll([first, second]);
+  const isListed = (await first).some(({ name, status }) => name === 'store list' && status === 'ok');
+  const trusted = isCopyValid ? config : { ...config, backup: { ...config.backup, copy: undefined } };
+  const target = isListed && client && cluster && { config: trusted, env, client, cluster, signal };
   const findings = [
     ...problems.map(({ variable, message }) =>
       failed('configuration', 'config-invalid', `${variable} ${message}`, EXIT.configuration),
@@ -75,11 +80,11 @@ export async function checkSetup(
     ...etcd.findings,
     ...(await first),
     ...(await second),
+    ...(target ? await checkBackups(target) : []),
     ...(await checkEncryption(config)),
     ...(await checkFiles(config, signal)),
   ];
 
-  const isListed = (await first).some(({ name, status }) => name === 'store list' && status === 'ok');
   const source =
     isListed && clusterName !== undefined
       ? { store: await openStore(config.backup.store, clusterName, signal), cluster: clusterName, clusterId }
@@ -111,6 +116,17 @@ async function checkSecondStore(shared: Shared, isValid: boolean): Promise<Findi
   if (!isValid || !canLocate(store, shared)) return [skipped('copy', INVALID)];
   const findings = await checkStore({ ...shared, label: 'copy', store, keep, timeoutMs });
   return findings.map((finding) => ({ ...finding, message: withCopyNames(finding.message) }));
+}
+
+/** A run would succeed, and take a new backup, so these are only warnings. */
+async function checkBackups(target: BackupTarget): Promise<Finding[]> {
+  const { newest, problems } = await assessBackups(target, target.config.backup.timeoutMs);
+  if (problems.length > 0) return problems.map(({ code, message }) => warned('backups', code, message));
+  return [
+    'reason' in newest
+      ? skipped('backups', 'there is none yet')
+      : passed('backups', `the newest is from ${formatNewest(newest)}`),
+  ];
 }
 
 /** A bucket's policy can depend on the cluster's prefix. A directory can be tested without the cluster's name. */

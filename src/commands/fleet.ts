@@ -23,14 +23,14 @@ export const command = defineCommand({
   synopsis: '[--max-age TIME] [--expect A,B] [--ignore C,D] [-o json]',
   help: `Shows one row for each cluster in BACKUP_STORE, worst first. It needs only read
 access to the store, and ignores CLUSTER_NAME. A backup is not fresh if it is
-dated in the future, or if its manifest does not match the listing. Only verify
-reads a snapshot. A forecast with ~ is an estimate.
+overdue or dated in the future, or if its manifest does not match the listing.
+Only verify reads a snapshot. A forecast with ~ is an estimate.
 The result goes to METRICS_PUSHGATEWAY_URL, METRICS_TEXTFILE and HEARTBEAT_URL,
 if they are set. By default, NOTIFY_WEBHOOK_URL receives only problems.
 
 Example: etcd-upkeep fleet --max-age 26h --expect prod,staging`,
   options: {
-    'max-age': { type: 'string', value: 'TIME', help: 'fail if a cluster has no backup within this time' },
+    'max-age': { type: 'string', value: 'TIME', help: "the age limit, instead of each cluster's own" },
     expect: { ...REPEATABLE, value: 'A,B', help: 'fail if one of these clusters has no backup' },
     'expect-file': { ...REPEATABLE, value: 'FILE', help: 'like --expect, with one name per line' },
     ignore: { ...REPEATABLE, value: 'C,D', help: 'skip these clusters, such as retired ones' },
@@ -39,9 +39,9 @@ Example: etcd-upkeep fleet --max-age 26h --expect prod,staging`,
   },
   flags: ['store'],
   exitCodes: {
-    [EXIT.ok]: 'shown, and no check failed',
+    [EXIT.ok]: 'every cluster has a fresh backup',
     [EXIT.backupFailed]: 'cannot read the store, or (without --max-age) a cluster',
-    [EXIT.partial]: 'a cluster fails --max-age or --expect, or --max-age finds none',
+    [EXIT.partial]: 'a cluster has no fresh backup, or the store has no cluster',
   },
   parse: ({ values, readDuration, json }) => ({
     maxAgeMs: readDuration('max-age'),

@@ -1,3 +1,4 @@
+import { assessBackups } from '../check/backups.ts';
 import { defineCommand, ETCD_FLAGS, OUTPUT } from '../cli/command.ts';
 import { ETCD_EXIT_CODES } from '../cli/help.ts';
 import {
@@ -22,7 +23,7 @@ import { mapPlannedSteps, REPORTED_STEPS } from '../run/plan/steps.ts';
 import { getRole } from '../run/facts.ts';
 import { readCluster } from '../run/steps/inspect.ts';
 import { formatBytes, formatPercent } from '../util/format.ts';
-import { chooseVerdict, findNewestBackup, formatAnswer, isStoreFull } from './status/answer.ts';
+import { chooseVerdict, formatAnswer, isStoreFull, STORE_TIMEOUT_MS } from './status/answer.ts';
 
 export const command = defineCommand({
   summary: 'show the members, and what a run would do',
@@ -30,7 +31,8 @@ export const command = defineCommand({
   help: `Reads the same variables as a run. Changes neither etcd nor the store.
 A step shows maybe ("conditional": true in JSON) if it depends on how much space
 the compaction frees, or on the file size that the run measures.
-The last lines show the newest backup, and whether etcd needs an action.`,
+The last lines show the newest backup, and whether etcd or its backups need an
+action. The backups do not affect the exit code.`,
   options: { output: OUTPUT },
   flags: ETCD_FLAGS,
   reportsErrorsOnStdout: true,
@@ -43,15 +45,16 @@ The last lines show the newest backup, and whether etcd needs an action.`,
   async run({ json }, { env, print, warn, signal, columns: width }) {
     const config = loadConfig(env);
     using client = await discover(config.etcd, signal);
-    const [cluster, newestBackup] = await Promise.all([
-      readCluster(config, client, signal, { isReadOnly: true }),
-      findNewestBackup(config, client.id, signal),
+    const cluster = await readCluster(config, client, signal, { isReadOnly: true });
+    const [backups, isFull] = await Promise.all([
+      assessBackups({ config, env, client, cluster, signal }, STORE_TIMEOUT_MS),
+      isStoreFull(config, cluster, signal),
     ]);
     const plan = createPlan(cluster, config);
     const report = buildStatusReport(cluster, plan, config);
     const answer = {
-      newestBackup,
-      verdict: chooseVerdict(cluster, plan, config, await isStoreFull(config, cluster, signal)),
+      newestBackup: backups.newest,
+      verdict: chooseVerdict(cluster, plan, config, { ...backups, isFull }),
     };
     for (const warning of config.warnings) warn(warning);
     print(

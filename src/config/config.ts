@@ -164,6 +164,8 @@ function readBackup(env: EnvironmentReader) {
     /** 0: no loss is suspected. */
     lossThreshold: read('BACKUP_LOSS_THRESHOLD'),
     lossApplications: read('BACKUP_LOSS_APPLICATIONS'),
+    /** Undefined: the backups show the limit. */
+    overdueAfterMs: read('BACKUP_OVERDUE_AFTER'),
     timeoutMs: read('BACKUP_TIMEOUT'),
   };
 }

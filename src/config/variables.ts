@@ -144,6 +144,8 @@ export const OWN_VARIABLES = {
   BACKUP_LOSS_APPLICATIONS: { parse: parseBoolean, default: 'true', secrecy: 'public' },
   /** The free fraction of kubelet's disk below which it evicts pods. On that disk, a backup replaces the oldest ones to stay above it. 0 turns that off. */
   BACKUP_EVICTION_THRESHOLD: { parse: parseRatio, default: '0.15', secrecy: 'public' },
+  /** The age at which `status`, `check` and `fleet` report the newest backup as overdue. It deletes nothing. By default, the limit follows from the pauses between recent backups. */
+  BACKUP_OVERDUE_AFTER: { parse: createDurationParser('1h', '99999h', '1s'), secrecy: 'public' },
   /** The timeout for the backup, its verification, and the measurement of the size after a defragmentation. */
   BACKUP_TIMEOUT: { parse: parseTimeout, default: '30m', secrecy: 'public' },
 

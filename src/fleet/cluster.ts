@@ -10,17 +10,15 @@ import {
   type PastRun,
   readRecentManifests,
   selectForForecast,
-  type SkippedManifest,
   toPastRun,
 } from '../backup/forecast.ts';
+import { findAgeLimitMs, findNewestBackup } from '../backup/freshness.ts';
 import {
-  AHEAD,
+  type BadBackup,
   findNewestSeries,
   findRivals,
   groupIntoSeries,
-  isAhead,
   type Repository,
-  validateBackup,
 } from '../backup/validate.ts';
 import { type Diagnostic, withCode } from '../errors.ts';
 import { DAY_MS } from '../util/async.ts';
@@ -34,6 +32,8 @@ export interface ClusterFigures {
   storedBytes: number;
   /** The newest complete backup. */
   newest?: { name: string; time: string };
+  /** The age at which that backup is overdue. */
+  maxAgeSeconds?: number;
   clusterId?: string;
   etcdVersion?: string;
   quotaBytes?: number;
@@ -73,7 +73,8 @@ export async function inspectCluster(
 ): Promise<Inspection | undefined> {
   const entries = await readCatalog(repository.store);
   if (entries.length === 0) return undefined;
-  const { newest, skipped, invalid } = await findNewestBackup(repository, entries, now);
+  const { newest, skipped } = await findNewestBackup(repository, entries, now);
+  const invalid = skipped.filter(({ entry, fault }) => isComplete(entry) && fault !== 'ahead').length;
   const complete = entries.filter(isComplete);
   const storedBytes = entries.reduce((sum, { storedSize = 0 }) => sum + storedSize, 0);
   const losses = listLossHolds(entries).map(({ name }) => ({ backup: name }));
@@ -89,7 +90,7 @@ export async function inspectCluster(
   const { backups: read, leftOut } = await readRecentManifests(repository, wanted, FORECAST_RUNS - 1);
   const backups = [newest, ...read];
   const shared = findSharedName(backups);
-  const { manifest } = shared?.stalest ?? newest;
+  const { entry, manifest } = shared?.stalest ?? newest;
   const { quota } = manifest.database ?? {};
   const own = backups.filter((one) => !shared || one.manifest.cluster.id === manifest.cluster.id);
   const runs = own.flatMap((one) => toPastRun(one.manifest));
@@ -100,6 +101,7 @@ export async function inspectCluster(
       storedBytes,
       // Not the entry's name: V8 would keep the complete listing of which it is a substring.
       newest: { name: manifest.name, time: manifest.startedAt },
+      maxAgeSeconds: findAgeLimitMs(manifest, complete.slice(complete.indexOf(entry))) / 1000,
       clusterId: manifest.cluster.id,
       etcdVersion: manifest.etcdVersion,
       ...(quota !== undefined && quota > 0 && { quotaBytes: quota, quotaUsage: manifest.raw.size / quota }),
@@ -116,36 +118,10 @@ export async function inspectCluster(
   };
 }
 
-/** A directory full of damaged manifests must not delay the other clusters. */
-const MAX_INVALID = 100;
-
-/**
- * Finds the newest complete backup that is not dated in the future. Unlike `findLatest`, it reads no further.
- * @returns in `skipped` the newer backups, and in `invalid` how many of them have an unusable manifest
- */
-async function findNewestBackup(repository: Repository, entries: readonly CatalogEntry[], now: number) {
-  const skipped: SkippedManifest[] = [];
-  let invalid = 0;
-  let archived: Error | undefined;
-  for (const entry of entries) {
-    const validated = isAhead(entry, now) ? undefined : await validateBackup(repository, entry);
-    if (validated?.ok && !isAhead({ ...entry, at: new Date(validated.manifest.finishedAt) }, now))
-      return { newest: { entry, manifest: validated.manifest }, skipped, invalid };
-    if (validated?.ok === false && validated.storeError) throw validated.storeError;
-    archived ??= validated?.archived;
-    skipped.push({ name: entry.name, problem: validated?.ok === false ? validated.problem : AHEAD });
-    if (validated?.ok === false && isComplete(entry)) invalid += 1;
-    if (invalid === MAX_INVALID) break;
-  }
-  // An archived manifest may belong to a good backup, so the cluster is not known to have none.
-  if (archived !== undefined) throw archived;
-  return { newest: undefined, skipped, invalid };
-}
-
-function describeSkipped([first, ...more]: readonly SkippedManifest[]): Diagnostic[] {
+function describeSkipped([first, ...more]: readonly BadBackup[]): Diagnostic[] {
   if (first === undefined) return [];
   const others = more.length > 0 ? ` (and ${pluralize(more.length, 'older backup')})` : '';
-  return [withCode('backup-damaged', `skipped ${first.name}${others}: ${first.problem}`)];
+  return [withCode('backup-damaged', `skipped ${first.entry.name}${others}: ${first.problem}`)];
 }
 
 const toDay = ({ at }: CatalogEntry): number => Math.floor(at.getTime() / DAY_MS);

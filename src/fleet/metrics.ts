@@ -26,7 +26,7 @@ const METRICS: readonly Metric<FleetReport>[] = [
   },
   {
     name: 'fleet_backup_fresh',
-    help: '1 if the cluster has a complete backup within --max-age, otherwise 0.',
+    help: '1 if the cluster has a complete backup that is not overdue, otherwise 0.',
     values: mapClusters(({ status }) => Number(status === 'ok')),
   },
   {

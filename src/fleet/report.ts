@@ -1,13 +1,13 @@
 import { explainLoss } from '../backup/loss/advice.ts';
+import { isOverdue } from '../backup/freshness.ts';
 import type { Code } from '../codes.ts';
 import { EXIT, Failure, toDiagnostic, toWarningFields, withCode } from '../errors.ts';
-import { HOUR_MS } from '../util/async.ts';
 import { formatAge, formatBytes, formatRoundedPercent, pluralize } from '../util/format.ts';
 import { type Columns, formatOrDash, formatTable } from '../cli/output.ts';
 import type { ClusterFigures } from './cluster.ts';
 import type { ScanResult } from './scan.ts';
 
-/** From worst to best. `missing`: there is no complete backup. `stale`: the newest one is older than `--max-age`. */
+/** From worst to best. `missing`: there is no complete backup. `stale`: the newest one is overdue. */
 const STATUSES = ['unreadable', 'missing', 'stale', 'ok'] as const;
 
 /** A row of the table, as `-o json` prints it. */
@@ -46,7 +46,7 @@ export function buildFleetReport(results: ReadonlyMap<string, ScanResult>, crite
   const { store, maxAgeMs } = criteria;
   const clusters = [...results]
     .map(([name, result]) => describeCluster(name, result, criteria))
-    .toSorted((a, b) => compareWorstFirst(a, b, maxAgeMs ?? USUAL_MAX_AGE_MS));
+    .toSorted(compareWorstFirst);
   return {
     ...withLosses(judgeFleet(clusters, criteria), clusters),
     store,
@@ -63,20 +63,22 @@ function describeCluster(
   if (result instanceof Failure)
     return { cluster, status: 'unreadable', ...toWarningFields([toDiagnostic(result)]) };
   const figures: ClusterFigures = result?.figures ?? { backups: 0, storedBytes: 0, warnings: [] };
-  const { newest, suspectedLosses = [], warnings } = figures;
+  const { newest, maxAgeSeconds = 0, suspectedLosses = [], warnings } = figures;
   if (newest === undefined) return { cluster, status: 'missing', ...figures, ...toWarningFields(warnings) };
   // Only the manifests say whose alarm it is, and `latest` is ambiguous.
   const explain = (backup: string): string =>
     warnings.some(({ code }) => code === 'cluster-ambiguous')
       ? `data loss is suspected after ${backup}. For the next steps, run: CLUSTER_NAME=${cluster} etcd-upkeep list${isCopy ? ' --store copy' : ''}`
       : explainLoss({ backup, isCopy });
+  const limitMs = maxAgeMs ?? maxAgeSeconds * 1000;
   // The clock of the cluster may be a little ahead.
   const ageMs = Math.max(0, now - Date.parse(newest.time));
   return {
     cluster,
-    status: ageMs > (maxAgeMs ?? Infinity) ? 'stale' : 'ok',
+    status: isOverdue(newest.time, limitMs, now) ? 'stale' : 'ok',
     ageSeconds: Math.floor(ageMs / 1000),
     ...figures,
+    maxAgeSeconds: limitMs / 1000,
     ...toWarningFields([
       ...suspectedLosses.map((loss) => withCode('data-loss-suspected', explain(loss.backup))),
       ...warnings,
@@ -84,12 +86,10 @@ function describeCluster(
   };
 }
 
-/** Without `--max-age`, an older backup sorts as if it were stale. */
-const USUAL_MAX_AGE_MS = 26 * HOUR_MS;
 const NEARLY_FULL = { days: 14, quotaUsage: 0.8 };
 
 /** Sorts by status, then puts suspected losses first, then the nearly full clusters, and then the oldest backups. */
-function compareWorstFirst(a: FleetCluster, b: FleetCluster, maxAgeMs: number): number {
+function compareWorstFirst(a: FleetCluster, b: FleetCluster): number {
   const toRanks = ({
     status,
     suspectedLosses,
@@ -99,7 +99,7 @@ function compareWorstFirst(a: FleetCluster, b: FleetCluster, maxAgeMs: number): 
   }: FleetCluster) => [
     STATUSES.indexOf(status),
     suspectedLosses ? 0 : 1,
-    ageSeconds * 1000 > maxAgeMs ? -ageSeconds : 0,
+    status === 'stale' ? -ageSeconds : 0,
     Math.min(daysUntilFull, NEARLY_FULL.days),
     -Math.max(quotaUsage, NEARLY_FULL.quotaUsage),
     -ageSeconds,
@@ -128,21 +128,20 @@ function withLosses(verdict: Verdict, clusters: readonly FleetCluster[]): Verdic
 const CHECK_THE_STORE = "Check the store and the key's permissions";
 
 function judgeFleet(clusters: readonly FleetCluster[], { store, maxAgeMs, expected }: Criteria): Verdict {
-  const isChecked = maxAgeMs !== undefined;
   if (clusters.length === 0)
     return {
       summary: `there is no backup of any cluster in ${store}`,
       nextStep: 'Check BACKUP_STORE: it should have a directory for each cluster',
-      exitCode: isChecked ? EXIT.partial : EXIT.ok,
-      errorCode: isChecked ? 'backup-not-found' : undefined,
+      exitCode: EXIT.partial,
+      errorCode: 'backup-not-found',
     };
   const all = `${pluralize(clusters.length, 'cluster')} in ${store}`;
-  const failing = clusters.filter(
-    ({ cluster, status }) => status !== 'ok' && (isChecked || expected.has(cluster)),
+  const failing = clusters.filter(({ cluster, status }) =>
+    status === 'unreadable' ? maxAgeMs !== undefined || expected.has(cluster) : status !== 'ok',
   );
   if (failing.length > 0)
     return {
-      summary: `no ${isChecked ? 'fresh' : 'complete'} backup for ${failing.length} of ${all}: ${listClusters(failing)}`,
+      summary: `no fresh backup for ${failing.length} of ${all}: ${listClusters(failing)}`,
       nextStep: failing.every(({ status }) => status === 'unreadable')
         ? CHECK_THE_STORE
         : 'Check the last backup job of each. If a cluster is retired, add it to --ignore',
@@ -157,7 +156,7 @@ function judgeFleet(clusters: readonly FleetCluster[], { store, maxAgeMs, expect
       exitCode: EXIT.backupFailed,
       errorCode: toErrorCode(unreadable[0]),
     };
-  return { summary: isChecked ? `${all}, each with a fresh backup` : all, exitCode: EXIT.ok };
+  return { summary: `${all}, each with a fresh backup`, exitCode: EXIT.ok };
 }
 
 function toErrorCode(worst: FleetCluster | undefined): Code | undefined {

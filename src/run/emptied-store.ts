@@ -15,8 +15,13 @@ import type { LossContext } from './knowledge.ts';
 
 const RECORD = object({ format: oneOf(1), store: string(64) });
 
+type StoreContext = Pick<
+  LossContext,
+  'client' | 'clusterName' | 'config' | 'isGuardLoop' | 'signal' | 'store'
+>;
+
 /** Identifies a store that all nodes share. Undefined for a directory that each machine may have of its own. */
-function identifySharedStore({ config, isGuardLoop, store }: LossContext): string | undefined {
+export function identifySharedStore({ config, isGuardLoop, store }: StoreContext): string | undefined {
   const { store: settings, hostPath } = config.backup;
   const isVolume = config.isInKubernetes && hostPath === undefined && !isGuardLoop;
   if (settings.kind === 'file' && !isVolume) return undefined;
@@ -25,7 +30,7 @@ function identifySharedStore({ config, isGuardLoop, store }: LossContext): strin
 }
 
 /** It needs no quorum. @throws EtcdError */
-async function isRecorded({ client, clusterName, signal }: LossContext, store: string): Promise<boolean> {
+async function isRecorded({ client, clusterName, signal }: StoreContext, store: string): Promise<boolean> {
   const key = Buffer.from(STORES_PREFIX + clusterName);
   const reading = tryEachVoter(client, undefined, (connection) => readLocalRange(connection, { key }));
   const parsed = parseDocument(RECORD, String((await withAbort(reading, signal)).kvs[0]?.value));
@@ -33,7 +38,7 @@ async function isRecorded({ client, clusterName, signal }: LossContext, store: s
 }
 
 /** Records that the run's store has a backup, if it is a shared one. @throws EtcdError */
-export async function recordSharedStore(run: LossContext): Promise<void> {
+export async function recordSharedStore(run: StoreContext): Promise<void> {
   const store = identifySharedStore(run);
   if (store === undefined || (await isRecorded(run, store))) return;
   const value = Buffer.from(JSON.stringify({ format: 1, store }));
@@ -46,7 +51,7 @@ const SEE_MANUAL = 'See docs/stores.md#backups-that-are-gone';
 
 /** The warning if etcd has a record of a backup in the first store, but that store has no backup at all. */
 export async function describeEmptiedStore(
-  run: LossContext,
+  run: StoreContext,
   { first, node, records = [] }: Knowledge,
 ): Promise<string | undefined> {
   const { clusterName, config, isGuardLoop, store } = run;

@@ -110,9 +110,25 @@ describe('the environment', () => {
     const rendered = await renderEnv({ values: NO_TLS });
     // If something else can start runs too, a run waits for its turn.
     const env = { ETCDCTL_ENDPOINTS: 'http://127.0.0.1:2379', LOCK_WAIT: '30m', MEMBER_WAIT: '2m' };
-    // Only the chart knows which directory of the node it mounts.
-    const expected = loadConfig({ ...env, NODE_BACKUP_DIR: '/var/backups/etcd-upkeep' });
+    // Only the chart knows its schedule, and which directory of the node it mounts.
+    const expected = loadConfig({
+      ...env,
+      NODE_BACKUP_DIR: '/var/backups/etcd-upkeep',
+      BACKUP_OVERDUE_AFTER: '26h',
+    });
     assert.deepEqual(loadConfig(rendered), expected);
+  });
+
+  test('a backup is overdue when the alert on runs would fire', async () => {
+    const cases = [
+      [{ schedule: '@weekly' }, 170],
+      [{ backup: { schedule: '@hourly' } }, 26],
+      [{ prometheusRule: { runs: { noSuccessHours: 99_999 } } }, 99_999],
+    ] as const;
+    for (const [values, hours] of cases) {
+      const { backup } = loadConfig(await renderEnv({ values: { ...NO_TLS, ...values } }));
+      assert.equal(backup.overdueAfterMs, hours * 3_600_000);
+    }
   });
 
   test('every value sets its variable', async () => {
@@ -124,6 +140,7 @@ describe('the environment', () => {
       ETCDCTL_KEY: '/pki/client.key',
       ETCDCTL_DIAL_TIMEOUT: '1s',
       ETCDCTL_COMMAND_TIMEOUT: '2s',
+      BACKUP_OVERDUE_AFTER: '26h',
       DISCOVER_MEMBERS: 'false',
       QUOTA_BYTES: '8589934592',
       QUOTA_PREFER_REPORTED: 'true',
@@ -221,6 +238,7 @@ describe('the environment', () => {
     // etcd stores these variables for each Job of the guard.
     const names = Object.keys(getEnv(await render(), 'guard'));
     assert.deepEqual(names, [
+      'BACKUP_OVERDUE_AFTER',
       'ETCDCTL_CACERT',
       'ETCDCTL_CERT',
       'ETCDCTL_KEY',

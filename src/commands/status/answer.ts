@@ -1,8 +1,8 @@
-import { readCatalog } from '../../backup/catalog.ts';
-import { isAhead, validateInOrder } from '../../backup/validate.ts';
-import { formatRows } from '../../cli/output.ts';
+import { type BackupState, formatNewest, type NewestBackup } from '../../check/backups.ts';
+import { formatRows, formatWithCode } from '../../cli/output.ts';
+import type { Code } from '../../codes.ts';
 import type { Config } from '../../config/config.ts';
-import { formatError, ignoreStoreFailure, isBug } from '../../errors.ts';
+import { ignoreStoreFailure } from '../../errors.ts';
 import type { ClusterStatus } from '../../etcd/types.ts';
 import { listAllWarnings, type Plan } from '../../run/plan/plan.ts';
 import { predictRun } from '../../run/plan/predict.ts';
@@ -10,43 +10,12 @@ import { findFullestMember, formatQuotaUsage, TARGET_USAGE } from '../../run/pla
 import { predictShortage } from '../../run/space/warn.ts';
 import { openStore } from '../../storage/open.ts';
 import { withAbort } from '../../util/async.ts';
-import { formatWhen, pluralize } from '../../util/format.ts';
+import { pluralize } from '../../util/format.ts';
 
 // The last two lines of `status`, which answer an operator's first question.
 
-type NewestBackup = { name: string; time: string } | { reason: string };
-
 /** The members' status must not wait long for a store that is down. */
-const STORE_TIMEOUT_MS = 5_000;
-/** The most manifests to read. Each costs a request. */
-const MAX_READ = 24;
-
-/** Finds the cluster's newest complete backup in the first store, or says why there is none. */
-export async function findNewestBackup(
-  { backup, clusterName }: Config,
-  clusterId: string,
-  shutdown: AbortSignal,
-): Promise<NewestBackup> {
-  if (!backup.enabled) return { reason: 'none is taken: BACKUP_ENABLED is false' };
-  const timeout = AbortSignal.timeout(STORE_TIMEOUT_MS);
-  const signal = AbortSignal.any([shutdown, timeout]);
-  const cluster = clusterName ?? clusterId;
-  const where = backup.node === undefined ? '' : ` on ${backup.node}. Other nodes have their own backups`;
-  async function search(): Promise<NewestBackup> {
-    const store = await openStore(backup.store, cluster, signal);
-    const entries = (await readCatalog(store)).filter((entry) => !isAhead(entry, new Date().getTime()));
-    for await (const found of validateInOrder({ store, cluster, clusterId }, entries.slice(0, MAX_READ)))
-      if (found.ok) return { name: found.entry.name, time: found.manifest.startedAt };
-    return { reason: `none of this cluster in ${store.location}${where}` };
-  }
-  return withAbort(search(), signal).catch((error: unknown) => {
-    shutdown.throwIfAborted();
-    if (timeout.aborted)
-      return { reason: `unknown: the store did not respond within ${STORE_TIMEOUT_MS / 1000} s` };
-    if (isBug(error)) throw error;
-    return { reason: `unknown: ${formatError(error)}` };
-  });
-}
+export const STORE_TIMEOUT_MS = 5_000;
 
 /** Whether a run expects that its backup does not fit. False if the store does not say. */
 export async function isStoreFull(
@@ -72,18 +41,27 @@ export async function isStoreFull(
 interface Verdict {
   needsAction: boolean;
   reason: string;
+  /** Set if the backups need the action. */
+  code?: Code;
 }
 
 const act = (reason: string): Verdict => ({ needsAction: true, reason });
 
-/** Names the most urgent of the plan's findings, or a usage of which a run would warn. */
-export function chooseVerdict(cluster: ClusterStatus, plan: Plan, config: Config, isFull: boolean): Verdict {
+/** Names the most urgent problem of the cluster or its backups, or a usage of which a run would warn. */
+export function chooseVerdict(
+  cluster: ClusterStatus,
+  plan: Plan,
+  config: Config,
+  backups: BackupState & { isFull: boolean },
+): Verdict {
   const { steps } = predictRun(cluster, plan, config);
   const [problem] = plan.problems;
   if (problem) return act(`fix the first problem above (etcd-upkeep help ${problem.code})`);
-  if (isFull) return act('the next backup does not fit into the store (etcd-upkeep help store-full)');
+  if (backups.isFull) return act('the next backup does not fit into the store (etcd-upkeep help store-full)');
   if (steps.disarm.do) return act('etcd refuses writes, so start a run (etcd-upkeep help etcd-nospace)');
   if (steps.disarm.code === 'step-disabled') return act(steps.disarm.reason);
+  const [ofBackups] = backups.problems;
+  if (ofBackups) return { ...act(ofBackups.message), code: ofBackups.code };
   for (const [name, step] of Object.entries(steps))
     if (!step.do && step.status === 'refused')
       return act(`a run would refuse the ${name} step (etcd-upkeep help ${step.code})`);
@@ -92,14 +70,23 @@ export function chooseVerdict(cluster: ClusterStatus, plan: Plan, config: Config
     return act(`${formatQuotaUsage(fullest)}, so start a run, and follow its advice`);
   const warnings = listAllWarnings(plan).length;
   const but = warnings === 0 ? '' : `, but read the ${pluralize(warnings, 'warning')} above`;
-  return { needsAction: false, reason: `etcd is healthy${but}` };
+  const isNew = config.backup.enabled && 'reason' in backups.newest;
+  return {
+    needsAction: false,
+    reason: `etcd is healthy${isNew ? ', and awaits its first backup' : ''}${but}`,
+  };
 }
 
 export function formatAnswer(
   { newestBackup: backup, verdict }: { newestBackup: NewestBackup; verdict: Verdict },
   width?: number,
 ): string {
-  const newest = 'name' in backup ? formatWhen(backup.time) : backup.reason;
   const action = verdict.needsAction ? 'Action needed' : 'No action needed';
-  return formatRows([[`Newest backup: ${newest}`], [`${action}: ${verdict.reason}`]], width);
+  return formatRows(
+    [
+      [`Newest backup: ${formatNewest(backup)}`],
+      [`${action}: ${formatWithCode(verdict.reason, verdict.code)}`],
+    ],
+    width,
+  );
 }

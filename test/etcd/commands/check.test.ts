@@ -182,7 +182,12 @@ test('the age key must open the newest backup, or match a recipient if there is 
   await assertCheck(rotated, 0, 'warning age key: backup-key-missing');
 
   await truncate((await readSingleBackup(path('age'))).file, 10);
-  await assertCheck(withKey(key.file), 0, 'warning store retention: store-file-unexpected');
+  await assertCheck(
+    withKey(key.file),
+    0,
+    'warning store retention: store-file-unexpected',
+    'warning backups: backup-damaged',
+  );
 });
 
 test('backups of another cluster under the same name are a warning', async () => {

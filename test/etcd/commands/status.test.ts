@@ -119,7 +119,7 @@ test('status shows the members even if the store does not respond', async () => 
   await using silent = createServer().listen(0, '127.0.0.1');
   await once(silent, 'listening');
   silent.on('connection', (socket) => socket.resume());
-  const { members, newestBackup } = await runJson(['status'], {
+  const { members, newestBackup, verdict } = await runJson(['status'], {
     ...cluster.env,
     CLUSTER_NAME: 'prod',
     BACKUP_STORE: 's3://backups',
@@ -128,7 +128,10 @@ test('status shows the members even if the store does not respond', async () => 
     AWS_ACCESS_KEY_ID: 'test',
     AWS_SECRET_ACCESS_KEY: 'test-secret',
   });
-  assert.deepEqual([members.length, Object.keys(newestBackup)], [3, ['reason']]);
+  assert.deepEqual(
+    [members.length, Object.keys(newestBackup), verdict.code],
+    [3, ['reason'], 'store-unreachable'],
+  );
 });
 
 // The last test that uses the cluster: the member stays down.

@@ -19,7 +19,12 @@ const cluster = share(await startCluster());
 const server = share(await startProxiedS3());
 const { proxy } = server;
 await cluster.etcdctl('put', 'key', 'value');
-afterEach(() => server.clear().then(() => proxy.reset()));
+afterEach(async () => {
+  await server.clear();
+  // Otherwise the next check would report the backups as lost.
+  await cluster.etcdctl('del', '--prefix', 'etcd-upkeep/stores/');
+  proxy.reset();
+});
 const env = { ...cluster.env, ...server.env, CLUSTER_NAME: 'prod', BACKUP_STORE: S3_STORE };
 
 /** The line of a check that a store denies. */

@@ -31,8 +31,9 @@ test('the table has a row for each cluster, worst first, and --max-age names the
   const { code, stdout, stderr } = await runInProcess(['fleet', ...MAX_AGE, '--expect', 'calm,new'], env);
   t.assert.snapshot(`${stdout}\n${stderr.replaceAll(store, 'DIR')}`);
   assert.equal(code, 5);
-  assert.deepEqual((await runFleet(env, 0)).rows.slice(0, 3), ['retired ok', 'late ok', 'filling ok']);
-  await runFleet(env, 5, '--expect', 'new', '--expect', 'calm');
+  assert.deepEqual((await runFleet(env, 5)).rows.slice(0, 3), ['retired stale', 'late stale', 'filling ok']);
+  await runFleet(env, 0, '--max-age', '100d');
+  await runFleet(env, 5, '--max-age', '100d', '--expect', 'new', '--expect', 'calm');
   await runFleet(env, 0, ...MAX_AGE, '--ignore', 'late,retired', '--expect', 'retired');
   const ofOneCluster = { ...env, CLUSTER_NAME: 'calm', CLUSTER_ID: 'abc' };
   assert.equal((await runFleet(ofOneCluster, 5, ...MAX_AGE)).clusters.length, 5);
@@ -80,14 +81,13 @@ test('a damaged or future backup never counts: the one before it does, with a wa
   assert.deepEqual([find('skewed').status, find('skewed').ageSeconds], ['ok', 0]);
 });
 
-test('a store without clusters does not pass --max-age, and other directories are not clusters', async (t) => {
+test('a store without clusters does not pass, and other directories are not clusters', async (t) => {
   const { store, env } = await createStore(t);
   await mkdir(join(store, 'lost+found'));
   await putCluster(join(store, 'team'), 'prod', 1);
   await putCluster(store, '.snapshot', 1);
   await writeFile(join(store, 'README'), '');
-  assert.deepEqual((await runFleet(env, 0)).clusters, []);
-  assert.equal((await runFleet(env, 5, ...MAX_AGE)).errorCode, 'backup-not-found');
+  assert.partialDeepStrictEqual(await runFleet(env, 5), { clusters: [], errorCode: 'backup-not-found' });
   assert.deepEqual((await runFleet(env, 5, '--expect', 'README')).rows, ['README unreadable']);
   assert.equal((await runInProcess(['fleet', ...MAX_AGE], { BACKUP_STORE: `file://${store}/typo` })).code, 4);
 });
@@ -177,14 +177,14 @@ test('names from the store cannot control the terminal or add a row', async (t) 
   const { stdout, stderr } = await runInProcess(['fleet', ...MAX_AGE], env);
   assert.deepEqual([stdout.split('\n').length, stderr.split('\n').length], [3, 2]);
   assert.doesNotMatch(`${stdout}${stderr}`.replaceAll('\n', ''), /[\p{Cc}\p{Cf}]/u);
-  assert.deepEqual((await runFleet(env, 0)).rows, [`${name} ok`]);
+  assert.deepEqual((await runFleet(env, 5)).rows, [`${name} stale`]);
 });
 
 test('it reads the stores of released versions, and encrypted backups without a key', async () => {
   for (const path of ['store', '5b24b2d/store']) {
     const env = { BACKUP_STORE: `file://${join(REPOSITORY, 'test/support/released', path)}` };
     const { backups } = JSON.parse((await runInProcess(['list', '-o', 'json'], env)).stdout);
-    const row = (await runFleet(env, 0)).find('prod');
+    const row = (await runFleet(env, 0, '--max-age', '36500d')).find('prod');
     assert.deepEqual([row.newest?.name, row.backups, row.warnings], [backups[0].name, backups.length, []]);
   }
 });

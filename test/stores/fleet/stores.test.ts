@@ -85,7 +85,7 @@ describe('fleet on S3', () => {
       const { rows } = await runFleet(env, 5, '--max-age', '48h');
       assert.deepEqual(rows, ['prod unreadable', 'prod-2 ok'], fault.kind);
     }
-    await runFleet(env, 4);
+    await runFleet(env, 4, '--ignore', 'prod-2');
   });
 
   test('a manifest that is denied makes its cluster unreadable; a broken connection is retried', async () => {

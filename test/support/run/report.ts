@@ -21,9 +21,9 @@ export function getReport({ code, report, stdout, stderr }: JobResult): Report {
 /** Other fields are not checked here: a missing one fails the test that reads it. */
 const isReport = (line: object): line is Report => 'outcome' in line && 'exitCode' in line && 'steps' in line;
 
-/** The messages of the warnings with the code `store-misplaced`. */
+/** The messages of the warnings about a store that can lose its backups, or has lost them. */
 export const listStoreWarnings = ({ warnings, warningCodes }: Report): string[] =>
-  warnings.filter((_, index) => warningCodes[index] === 'store-misplaced');
+  warnings.filter((_, index) => ['store-misplaced', 'backups-lost'].includes(String(warningCodes[index])));
 
 export function getMember(report: Report, name: string): MemberReport {
   const found = report.members.find((member) => member.name === name);

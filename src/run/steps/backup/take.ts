@@ -238,6 +238,7 @@ function createManifest(
     ...(config.backup.hold !== undefined && { hold: config.backup.hold }),
     ...(isRescue && { rescue: true }),
     ...(recorder.state.room?.shared?.isShort && { isStoreShort: true }),
+    ...(config.backup.overdueAfterMs !== undefined && { overdueAfterMs: config.backup.overdueAfterMs }),
     problems: listMessages(plan.problems).map(redact),
     createdBy: { name: 'etcd-upkeep', version },
   };
