@@ -33,7 +33,7 @@ If you intended that, ignore this warning. Otherwise do both steps before that r
 
 {{/* Arguments: root, dropped. */}}
 {{- define "etcd-upkeep.describeDroppedValues" -}}
-these values return to their defaults. That applies from the next run{{ if not .root.Values.backup.enabled }} (for backup.*, once backups are enabled){{ end }}:
+these values are dropped. That applies from the next run{{ if not .root.Values.backup.enabled }} (for backup.*, once backups are enabled){{ end }}:
 {{- range append .dropped.lines .dropped.image | compact }}
 - {{ . }}.
 {{- end }}
@@ -64,6 +64,13 @@ revision 1. It depends on the live CronJob's confirmation, so a number that stay
 {{- with and $hasCopy (include "etcd-upkeep.listDroppedRules" (dict "root" $ "env" $old.env "key" "backup.copy" "values" $backup.copy)) }}
 {{- $lines = printf "%s: the run keeps %s in the second store. If the previous rules kept more, it DELETES those copies" . ($.Derived.copy.rules | default $.Derived.store.rules | include "etcd-upkeep.describeRules") | append $lines }}
 {{- end }}
+{{- $previous := include "etcd-upkeep.readRules" (dict "env" $old.env "owner" "store" "prefix" "") | fromJson }}
+{{- $lines = include "etcd-upkeep.describeDisabledRules" (dict "root" $ "env" $old.env "key" "backup" "old" $previous "new" $.Derived.store.rules) | append $lines }}
+{{- if and $hasCopy $old.env.BACKUP_COPY_STORE $.Derived.copy.rules }}
+{{- $previous = include "etcd-upkeep.readRules" (dict "env" $old.env "owner" "copy" "prefix" "BACKUP_COPY_") | fromJson | default $previous }}
+{{- $lines = include "etcd-upkeep.describeDisabledRules" (dict "root" $ "env" $old.env "key" "backup.copy" "old" $previous "new" $.Derived.copy.rules) | append $lines }}
+{{- end }}
+{{- $lines = compact $lines }}
 {{- if and $old.env.BACKUP_AGE_RECIPIENTS (not $new.env.BACKUP_AGE_RECIPIENTS) }}
 {{- $lines = append $lines "backup.ageRecipients: the run stores its backup UNENCRYPTED" }}
 {{- end }}
@@ -103,6 +110,53 @@ revision 1. It depends on the live CronJob's confirmation, so a number that stay
 {{- end }}
 {{- end }}
 {{- join ", " $dropped }}
+{{- end }}
+
+{{/* The counts that a run with these variables applies, as JSON. Arguments: env, and owner and prefix as for deriveRetention. */}}
+{{- define "etcd-upkeep.readRules" }}
+{{- $root := dict "Values" (dict "backup" dict) "Derived" (dict "extraEnv" .env .owner dict) }}
+{{- include "etcd-upkeep.deriveRetention" (dict "root" $root "owner" .owner "prefix" .prefix "values" dict) }}
+{{- (get $root.Derived .owner).rules | toJson }}
+{{- end }}
+
+{{/*
+A sentence about the rules of one store that applied without being set, and that setting another rule turns off. Empty if the new
+rules reach as far back. Arguments: root, env, key, and old and new, which are counts by rule.
+*/}}
+{{- define "etcd-upkeep.describeDisabledRules" }}
+{{- $gap := include "etcd-upkeep.estimateBackupGapHours" .root | float64 }}
+{{- $hours := dict "last" $gap "hourly" (maxf 1 $gap) "daily" (maxf 24 $gap) "weekly" (maxf 168 $gap) "monthly" (maxf 720 $gap) }}
+{{- /* The newest backup is the first of each count. A count from a Secret is unknown, and reaches nowhere. */}}
+{{- $reach := 0.0 }}
+{{- range $rule, $count := .new }}{{ $reach = mulf (get $hours $rule) (sub (atoi $count) 1) | maxf $reach }}{{ end }}
+{{- $settings := list }}
+{{- $names := list }}
+{{- range $rule, $count := .old }}
+{{- $wasSet := printf "%s_KEEP_%s" (replace "." "_" $.key) $rule | upper | get $.env }}
+{{- if and (not $wasSet) (not (hasKey $.new $rule)) (gt (mulf (get $hours $rule) (sub (atoi $count) 1)) $reach) }}
+{{- $names = printf "%s.keep%s" $.key (title $rule) | append $names }}
+{{- $settings = printf "%s=%s" (last $names) $count | append $settings }}
+{{- end }}
+{{- end }}
+{{- if and $names (without (values .new) "0") }}
+{{- printf "%s: another rule turns this off, so the run keeps %s, and DELETES older backups. To keep them, add --set %s" (join ", " $names) (include "etcd-upkeep.describeRules" .new) (join "," $settings) }}
+{{- end }}
+{{- end }}
+
+{{/* The mean time between two scheduled backups. A schedule with a list of days counts as daily, which underestimates it. */}}
+{{- define "etcd-upkeep.estimateBackupGapHours" }}
+{{- $perDay := 0.0 }}
+{{- range $schedule := list .Derived.schedules.run .Values.backup.schedule | compact }}
+{{- $times := include "etcd-upkeep.parseSchedule" $schedule | fromJson }}
+{{- $starts := mul (len $times.minutes) (len $times.hours) }}
+{{- if not $starts }}
+{{- $starts = include "etcd-upkeep.longestGapMinutes" $schedule | float64 | maxf 1 | divf 1440 }}
+{{- else if not (or $times.isDaily (join "" $times.dateFields | regexMatch "[,/-]")) }}
+{{- $starts = include "etcd-upkeep.longestGapDays" $times.dateFields | divf $starts }}
+{{- end }}
+{{- $perDay = addf $perDay $starts }}
+{{- end }}
+{{- divf 24 $perDay }}
 {{- end }}
 
 {{/*

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { CHART, getPod, pickHelm, runHelm, SKIP_OPENAPI } from '../support/kubernetes/chart.ts';
+import { CHART, getEnv, getPod, pickHelm, runHelm, SKIP_OPENAPI } from '../support/kubernetes/chart.ts';
 import { findConfirmation, findDroppedValues, readAdvisedHelmArgs } from '../support/kubernetes/notes.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { helm, type HelmVersion } from '../support/tools/tools.ts';
@@ -68,7 +68,31 @@ const UPGRADES: [installed: object, ...upgrades: [values: object, ...dropped: st
     [{ backup: { keepDaily: 0 } }],
     [setEnv('BACKUP_KEEP_DAILY', '30')],
   ],
-  [{ backup: { keepLast: 0 } }, [{}, 'backup.keepLast']],
+  [{ backup: { keepLast: 0 } }, [{}, 'backup.keepLast'], [{ backup: { keepLast: 10 } }]],
+  [
+    {},
+    [{ backup: { keepLast: 10 } }, 'backup.keepWeekly'],
+    [{ backup: { keepLast: 3 } }, 'backup.keepDaily', 'backup.keepWeekly'],
+    [{ backup: { keepLast: 21, keepMonthly: 1 } }, 'backup.keepWeekly'],
+    [{ backup: { ...HOURLY, keepLast: 30 } }, 'backup.keepDaily', 'backup.keepWeekly'],
+    [{ schedule: '@every 6h', backup: { keepLast: 30 } }, 'backup.keepWeekly'],
+    [{ schedule: '0 3 * * 1-5', backup: { keepLast: 10 } }, 'backup.keepWeekly'],
+    [setEnv('BACKUP_KEEP_DAILY', '14'), 'backup.keepWeekly'],
+    [fromSecret('BACKUP_KEEP_LAST'), 'backup.keepDaily', 'backup.keepWeekly'],
+    [{ backup: { keepLast: 22 } }],
+    [{ backup: { keepLast: 0 } }],
+    [{ backup: { keepLast: 10, keepWeekly: 0 } }],
+    [{ backup: { keepWeekly: 8 } }],
+    [{ backup: { keepMonthly: 6 } }],
+    [{ backup: HOURLY }],
+    [{ schedule: '@weekly', backup: { keepLast: 10 } }],
+    [{ backup: { copy: { ...COPY, keepLast: 3 } } }],
+  ],
+  [
+    { backup: { keepMonthly: 6, copy: COPY } },
+    [{ backup: { keepMonthly: 6, copy: { ...COPY, keepDaily: 30 } } }, 'backup.copy.keepMonthly'],
+    [{ backup: { keepMonthly: 6, copy: { ...COPY, keepMonthly: 12 } } }],
+  ],
   [
     { backup: { ...HOURLY, keepDaily: 30 } },
     [{ backup: { ...HOURLY, keepDaily: 30, keepHourly: 48 } }],
@@ -212,6 +236,18 @@ for (const version of ['3.19', '4.3'] as const) {
     await upgrade((await refuse(upgrade('--reset-values'))).flag);
   });
 }
+
+test('the advice for a rule that another one turns off keeps that rule', async () => {
+  const { namespace, upgrade } = await install({});
+  const flags = ['--reset-then-reuse-values', '--set=backup.keepLast=3'];
+  const { message } = await refuse(upgrade({}, ...flags));
+  await upgrade({}, ...flags, '--set', /--set (backup\S+\d)/.exec(message)?.[1] ?? assert.fail(message));
+  assert.partialDeepStrictEqual(getEnv(await server.listObjects(namespace)), {
+    BACKUP_KEEP_LAST: '3',
+    BACKUP_KEEP_DAILY: '7',
+    BACKUP_KEEP_WEEKLY: '4',
+  });
+});
 
 test('an upgrade works without the CronJob, and so does helm template', async () => {
   const { namespace, upgrade } = await install({ backup: { keepDaily: 30 } });

@@ -96,7 +96,13 @@ test('the chart can be installed, upgraded with other values and rolled back', a
   await run();
   assert.equal((await listBackups()).length, 2);
 
-  await upgrade(node, { values: { clusterName: 'mine', schedule: '1 2 * * *', backup: { keepLast: 1 } } });
+  await upgrade(node, {
+    values: {
+      clusterName: 'mine',
+      schedule: '1 2 * * *',
+      backup: { keepLast: 1, keepDaily: 0, keepWeekly: 0 },
+    },
+  });
   assert.equal(await readSchedule(), '1 2 * * *');
   await run();
   assert.equal((await listBackups()).length, 1, 'the new values count');
