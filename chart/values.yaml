@@ -23,8 +23,9 @@ image:
   tag: ""
   # -- Overrides the tag. Format: `sha256:...`.
   digest: ""
-  # -- Pull policy. One of `Always`, `IfNotPresent` and `Never`.
-  pullPolicy: IfNotPresent
+  # -- Pull policy. One of `Always`, `IfNotPresent` and `Never`. If empty, it is `Never` for an image below `localhost/`, which a node
+  # would pull from whatever listens on its ports 443 and 80. For other images it is `IfNotPresent`.
+  pullPolicy: ""
 # -- Pull Secret names. Example: `[registry]`.
 imagePullSecrets: []
 
@@ -54,8 +55,8 @@ timeZone: Etc/UTC
 suspend: false
 # -- Start a run on installation. That run also binds the PVC. The next upgrade deletes its Job.
 runOnInstall: false
-# -- How late a Job may start. If empty, there is no limit. The last missed run, backup and drill then start as soon as they can: when
-# the cluster comes up or `suspend` ends, and if a new schedule was due since the last Job. With a limit, Kubernetes skips them without an Event.
+# -- How late a Job of any CronJob may start. If empty, the guard's limit is 7200, and the others have none. The last missed run, backup and drill then start as soon as
+# they can: when the cluster comes up or `suspend` ends, and if a new schedule was due since the last Job. With a limit, Kubernetes skips them without an Event.
 startingDeadlineSeconds:
 # -- Deadline of a run's Job. It includes all retries. If empty, the chart adds up the timeouts.
 activeDeadlineSeconds:

@@ -57,7 +57,7 @@ const image = object({
   ),
   tag: explainedString(`^(${IMAGE_TAG}(@${IMAGE_DIGEST})?)?$`, 'a tag such as 1.2.3, or 1.2.3@sha256:DIGEST'),
   digest: string(`^(${IMAGE_DIGEST})?$`),
-  pullPolicy: { enum: ['Always', 'IfNotPresent', 'Never', null] },
+  pullPolicy: { enum: ['Always', 'IfNotPresent', 'Never', '', null] },
 });
 
 const envVariable: Schema = {

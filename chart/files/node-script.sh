@@ -106,6 +106,8 @@ list_images() {
 }
 
 pull_image() {
+  # The runtime would pull from whatever listens on this node's ports 443 and 80, without verifying TLS.
+  case $1 in localhost/*) return 1 ;; esac
   say "pulling $1"
   if [ "$runtime" = podman ]; then podman pull --quiet "$1"; else $runtime images pull --hosts-dir /etc/containerd/certs.d "$1"; fi >/dev/null
 }

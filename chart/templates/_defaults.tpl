@@ -10,7 +10,7 @@ image:
   repository: localhost/etcd-upkeep/etcd-upkeep
   tag: ""
   digest: ""
-  pullPolicy: IfNotPresent
+  pullPolicy: ""
 imagePullSecrets: []
 commonLabels: {}
 commonAnnotations: {}

@@ -131,6 +131,14 @@ affinity:
 {{- end }}
 
 {{/*
+containerd pulls a missing localhost/NAME from whatever listens on the node's ports 443 and 80, such as an ingress controller, and
+does not verify TLS. With a port, the name is that of a registry that someone has chosen.
+*/}}
+{{- define "etcd-upkeep.pullPolicy" -}}
+{{- .Values.image.pullPolicy | default (include "etcd-upkeep.image" . | hasPrefix "localhost/" | ternary "Never" "IfNotPresent") }}
+{{- end }}
+
+{{/*
 Moves an image to global.imageRegistry, if that is set. As for container runtimes, the part before the first slash is a registry
 if it has a dot or a port, or is localhost. Otherwise it belongs to the image's name.
 Arguments: root, image.

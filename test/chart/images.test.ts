@@ -62,6 +62,26 @@ test('image.tag can have a digest, as Renovate writes it, and image.digest overr
   assert.equal(overridden, `${pinned.repository}@${DIGEST}`);
 });
 
+test('by default, an image below localhost/ is never pulled', async () => {
+  const cases = [
+    [{}, 'Never'],
+    [{ image: { repository: 'localhost/etcd-upkeep', pullPolicy: null } }, 'Never'],
+    [{ image: { repository: 'ops/etcd-upkeep' }, global: { imageRegistry: 'localhost' } }, 'Never'],
+    [{ image: { repository: 'localhost:5000/etcd-upkeep' } }, 'IfNotPresent'],
+    [{ global: { imageRegistry: MIRROR } }, 'IfNotPresent'],
+    [{ image: { pullPolicy: 'IfNotPresent' } }, 'IfNotPresent'],
+  ] as const;
+  for (const [values, policy] of cases) {
+    const containers = (await renderBothPods({ values })).flatMap(listContainers);
+    const own = containers.filter(({ image }) => image.includes('etcd-upkeep'));
+    assert.deepEqual(
+      [...new Set(own.map((one) => one['imagePullPolicy']))],
+      [policy],
+      JSON.stringify(values),
+    );
+  }
+});
+
 test('pull Secrets can be names or references, local or global, and each is listed once', async () => {
   const values = {
     imagePullSecrets: [{ name: 'mine' }, 'ours'],

@@ -257,4 +257,7 @@ test('without an image the node script says what to do, and pulls nothing', asyn
   );
   assert.match(printed, /ETCD_UPKEEP_IMAGE[^]*code 2\n$/);
   assert.doesNotMatch(printed, /ghcr\.io/);
+  const local = await run('ETCD_UPKEEP_IMAGE=localhost/missing:1 etcd-upkeep list || echo "code $?"');
+  assert.match(local, /code 2\n$/);
+  assert.doesNotMatch(local, /pulling/);
 });

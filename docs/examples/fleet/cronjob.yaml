@@ -19,6 +19,7 @@ spec:
           containers:
             - name: fleet
               image: localhost/etcd-upkeep/etcd-upkeep:0.6.0
+              imagePullPolicy: Never # for localhost/ only: remove this line if you use a registry
               args: [fleet, --max-age, 26h, --expect, "prod,edge"]
               env:
                 - { name: BACKUP_STORE, value: "s3://my-bucket/etcd" }
