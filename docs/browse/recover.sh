@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Starts a read-only API server on a backup, and copies objects from it into the cluster of your current kubectl context.
-MANUAL=https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/recover-one-object.md
+MANUAL=docs/recover-one-object.md
 
 USAGE='Usage: bash recover.sh [OPTIONS] COMMAND
 

@@ -97,7 +97,8 @@ export function formatHelp(name: string, command: CommandDefinition): string {
   ].join('\n');
 }
 
-const MANUAL = 'https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/';
+/** `npm run set-owner` turns this path in a checkout into a URL. */
+const MANUAL = 'docs/';
 
 export function formatCodeHelp(code: Code): string {
   const { cause, remedy, pages } = explainCode(code);

@@ -117,18 +117,28 @@ test('nothing is tagged, signed or published before the tests and the scan of ea
   );
 });
 
+const MESSAGES = [
+  'bin/kubectl-etcd_upkeep',
+  'docs/browse/recover.sh',
+  'src/cli/help.ts',
+  'chart/templates/NOTES.txt',
+];
+
 test('under another owner, everything refers to that owner, except the records of earlier releases', async () => {
   await using copy = await scratchFolder('owner');
   const published = ['Dockerfile', 'chart', 'krew', 'bin', 'src', 'docs', '.github', 'SECURITY.md'];
   const recorded = 'test/support/released/contract.json';
-  for (const name of [...published, recorded, 'build/set-owner.sh'])
+  for (const name of [...published, recorded, 'test/snapshots', 'build/set-owner.sh'])
     await cp(join(REPOSITORY, name), join(copy.path, name), { recursive: true });
   await runProgram(join(copy.path, 'build/set-owner.sh'), ['ghcr.io/acme', 'Acme/upkeep']);
   const read = (name: string) => readFile(join(copy.path, name), 'utf8');
   assert.equal(parse(await read('chart/values.yaml')).image.repository, 'ghcr.io/acme/etcd-upkeep');
   assertMentions(await read('chart/templates/_defaults.tpl'), 'ghcr.io/acme/etcd-upkeep');
   assertMentions(await read(KREW), 'https://github.com/Acme/upkeep/releases/download/');
-  const search = ['-rE', String.raw`\.(io|com)/etcd-upkeep/`, ...published];
+  for (const name of MESSAGES)
+    assertMentions(await read(name), 'https://github.com/Acme/upkeep/blob/main/docs');
+  assert.doesNotMatch(await read('docs/examples/fleet/cronjob.yaml'), /imagePullPolicy/);
+  const search = ['-rE', String.raw`(\.io/etcd-upkeep|\.com/(etcd-upkeep|no\.owner))/`, ...published];
   await assert.rejects(runProgram('grep', search, { cwd: copy.path }), /failed \(1\)/);
   assert.equal(await read(recorded), await readFile(join(REPOSITORY, recorded), 'utf8'));
 });

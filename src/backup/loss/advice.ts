@@ -1,4 +1,3 @@
-import packageJson from '../../../package.json' with { type: 'json' };
 import type { LossAlarm } from './decide.ts';
 
 // What an operator reads about a suspected loss.
@@ -92,8 +91,6 @@ export function formatDiffCommand(hold: LossHold, invocation: Invocation = {}): 
   return isInKubernetes ? `${program} run --node ${node} && ${diff}` : `${program} backup && ${diff}`;
 }
 
-const SCRIPT = `https://raw.githubusercontent.com/etcd-upkeep/etcd-upkeep/v${packageJson.version}/docs/browse/recover.sh`;
-
 export const TURN_OFF_APPLICATIONS =
   'If you delete applications routinely, set BACKUP_LOSS_APPLICATIONS=false (in the chart: backup.lossApplications)';
 
@@ -118,7 +115,7 @@ export function listNextSteps(hold: LossHold, invocation: Invocation = {}): Next
   const diff = { what: `See what is gone${there}`, command: formatDiffCommand(hold, invocation) };
   const browse = [
     {
-      what: `To recover objects, get ${SCRIPT}, then`,
+      what: 'To recover objects, copy docs/browse/recover.sh from your checkout, then',
       command: `bash recover.sh start ${backup}${directory ? ` --cluster ${directory}` : ''}${formatIdentity(hold, invocation)}`,
     },
     { what: 'Or restore the cluster (docs/restore.md)' },

@@ -234,9 +234,7 @@ test('every page of docs/ that help texts, chart and forms name exists', () => {
 });
 
 test('the notes of the chart lead to the runbook, and the alerts to their sections', () => {
-  assert.ok(
-    listRepositoryLinks(read('chart/templates/NOTES.txt')).some((link) => link.endsWith('/docs/restore.md')),
-  );
+  assertMentions(read('chart/templates/NOTES.txt'), 'docs/restore.md');
   assert.match(read('chart/values.yaml'), /^ +runbookUrl: \S+\/blob\/main\/docs\/monitoring\.md$/m);
 });
 
