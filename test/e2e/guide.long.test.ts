@@ -49,6 +49,10 @@ test('the installation guide ends with a backup that the new key decrypts', asyn
   assertMentions(await type(readResult), '"outcome":"dry-run"', '"exitCode":0');
   assert.doesNotMatch(await type(findCommands(GUIDE, 'helm upgrade etcd-upkeep')), /WARNING/);
   assertMentions(await type(readResult.replaceAll('dry-run', 'first-run')), '"exitCode":0', '.db.zst.age');
+  const checkKey = findCommands(GUIDE, 'kubectl -n kube-system get cronjob');
+  assert.equal(await type(checkKey), '1\n');
+  await type('age-keygen -o other-key.txt');
+  assert.equal(await type(`${checkKey.trim().replace('backup-key', 'other-key')} || true`), '0\n');
   assertMentions(await type('kubectl etcd-upkeep verify latest --identity backup-key.txt'), '.db.zst.age');
 });
 

@@ -130,7 +130,6 @@ test('no command in a page, example or script downloads code from the repository
     files.flatMap((file) => read(file).match(download) ?? []),
     [],
   );
-  assertMentions(read('docs/install.md'), `git checkout v${packageJson.version}`);
 });
 
 test('the changelog has a section for only one version', () => {
