@@ -56,7 +56,7 @@ const DATES = [
   'src/storage/{file,object-store}/store.ts',
   'src/storage/s3/{upload,objects}.ts',
   'src/storage/gcs/credentials.ts',
-  'src/run/{timeline,steps/statistics}.ts',
+  'src/run/timeline.ts',
   'src/commands/list.ts',
   'src/drill/compare.ts',
   'src/repository/pick.ts',

@@ -7,6 +7,11 @@ import { DAY_MS, HOUR_MS } from '../util/async.ts';
 /** A manifest without its longest lists, so that hundreds fit into memory. */
 export type PastManifest = Omit<Manifest, 'usage'> & { usage?: UsageSummary };
 
+export interface PastBackup {
+  entry: CatalogEntry;
+  manifest: PastManifest;
+}
+
 /** A backup whose manifest cannot be used. */
 export interface SkippedManifest {
   name: string;
@@ -26,7 +31,7 @@ export async function readRecentManifests(
   entries: readonly CatalogEntry[],
   maxBackups: number,
 ) {
-  const backups: { entry: CatalogEntry; manifest: PastManifest }[] = [];
+  const backups: PastBackup[] = [];
   const leftOut: SkippedManifest[] = [];
   for await (const validated of validateInOrder(repository, entries)) {
     if (validated.ok) backups.push({ entry: validated.entry, manifest: toPastManifest(validated.manifest) });
@@ -54,6 +59,11 @@ export type Forecast = Basis &
     | { kind: 'unknown'; why: string }
   );
 
+export function toManifestForecast(forecast: Forecast): Pick<Manifest, 'forecast'> {
+  if (forecast.kind === 'unknown') return {};
+  return { forecast: forecast.kind === 'days' ? { daysUntilFull: forecast.days } : {} };
+}
+
 /** The maximum number of backups that a forecast reads. Each costs a request to the store. */
 export const FORECAST_RUNS = 60;
 
@@ -71,7 +81,7 @@ export function selectForForecast(entries: readonly CatalogEntry[], minNewest = 
 }
 
 /** Fewer backups, or over fewer days, show chance rather than a trend. */
-export const MIN_RUNS = 5;
+const MIN_RUNS = 5;
 const MIN_DAYS = 3;
 /** The pairs of three days. */
 const MIN_SLOPES = 3;

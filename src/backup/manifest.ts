@@ -148,6 +148,10 @@ const FIELDS = object({
   hold: optional(STRING),
   /** Whether `guard` started the run; missing if not. */
   rescue: FLAG,
+  /** The run's forecast, without `daysUntilFull` if that is over a year. Missing if it had none, and in backups of earlier versions. */
+  forecast: optional(object({ daysUntilFull: optional(z.number('a number')) })),
+  /** Set if the run found that cluster IDs take turns in this directory. */
+  sharesName: FLAG,
   /** BACKUP_OVERDUE_AFTER, for commands that lack the run's settings; missing if it is not set. */
   overdueAfterMs: optional(COUNT),
   /** What was wrong with the cluster when the backup was taken, in words. */

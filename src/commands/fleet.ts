@@ -24,7 +24,7 @@ export const command = defineCommand({
   help: `Shows one row for each cluster in BACKUP_STORE, worst first. It needs only read
 access to the store, and ignores CLUSTER_NAME. A backup is not fresh if it is
 overdue or dated in the future, or if its manifest does not match the listing.
-Only verify reads a snapshot. A forecast with ~ is an estimate.
+Only verify reads a snapshot. QUOTA and FULL IN are from the newest backup.
 The result goes to METRICS_PUSHGATEWAY_URL, METRICS_TEXTFILE and HEARTBEAT_URL,
 if they are set. By default, NOTIFY_WEBHOOK_URL receives only problems.
 

@@ -62,7 +62,7 @@ function describeCluster(
 ): FleetCluster {
   if (result instanceof Failure)
     return { cluster, status: 'unreadable', ...toWarningFields([toDiagnostic(result)]) };
-  const figures: ClusterFigures = result?.figures ?? { backups: 0, storedBytes: 0, warnings: [] };
+  const figures: ClusterFigures = result ?? { backups: 0, storedBytes: 0, warnings: [] };
   const { newest, maxAgeSeconds = 0, suspectedLosses = [], warnings } = figures;
   if (newest === undefined) return { cluster, status: 'missing', ...figures, ...toWarningFields(warnings) };
   // Only the manifests say whose alarm it is, and `latest` is ambiguous.
@@ -185,10 +185,9 @@ const COLUMNS: Columns<FleetCluster> = {
   // A manifest allows 1,024 characters, which would widen every row.
   ETCD: ({ etcdVersion }) => etcdVersion?.slice(0, 20) ?? '-',
   QUOTA: ({ quotaUsage }) => formatOrDash(quotaUsage, formatRoundedPercent),
-  'FULL IN': ({ forecast, daysUntilFull, estimated }) => {
-    const mark = estimated ? '~' : '';
-    if (daysUntilFull !== undefined) return `${mark}${Math.floor(daysUntilFull)}d`;
-    return forecast === 'not-rising' ? `${mark}>1y` : '-';
+  'FULL IN': ({ forecast, daysUntilFull }) => {
+    if (daysUntilFull !== undefined) return `${Math.floor(daysUntilFull)}d`;
+    return forecast === 'not-rising' ? '>1y' : '-';
   },
 };
 
@@ -197,11 +196,15 @@ const WARNING_COLUMNS: Columns<{ cluster: string; warning: string }> = {
   WARNING: ({ warning }) => warning,
 };
 
+/** Otherwise a cluster that a run has just repaired would seem to be still full. */
+const QUOTA_NOTE = 'QUOTA is from the newest backup, before that run freed any space.\n';
+
 /** Formats a row for each cluster, and below them a table of the warnings. */
 export function formatFleetTable(clusters: readonly FleetCluster[], width: number | undefined): string {
   const rows = clusters.flatMap(({ cluster, warnings, warningCodes }) =>
     warnings.map((warning, index) => ({ cluster, warning: `${warning} [${warningCodes[index]}]` })),
   );
-  const table = formatTable(COLUMNS, clusters, width);
+  const isNearlyFull = clusters.some(({ quotaUsage = 0 }) => quotaUsage >= NEARLY_FULL.quotaUsage);
+  const table = formatTable(COLUMNS, clusters, width) + (isNearlyFull ? `\n${QUOTA_NOTE}` : '');
   return rows.length === 0 ? table : `${table}\n${formatTable(WARNING_COLUMNS, rows, width)}`;
 }

@@ -3,15 +3,13 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { formatManifest } from '../../../src/backup/manifest.ts';
-import { inspectCluster } from '../../../src/fleet/cluster.ts';
-import { openStore } from '../../../src/storage/open.ts';
 import type { Code } from '../../../src/codes.ts';
 import { fakeClusterHistory, putCluster } from '../../support/fleet/clusters.ts';
 import { MAX_AGE, runFleet } from '../../support/fleet/command.ts';
 import { runInProcess } from '../../support/process/in-process-command.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
-import { DAY_MS, HOUR_MS } from '../../support/util/units.ts';
+import { HOUR_MS } from '../../support/util/units.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { getPrintedCode } from '../../support/process/run-command.ts';
 
@@ -92,7 +90,10 @@ test('a store without clusters does not pass, and other directories are not clus
   assert.equal((await runInProcess(['fleet', ...MAX_AGE], { BACKUP_STORE: `file://${store}/typo` })).code, 4);
 });
 
-const withId = (name: string, id: string) => ({ changes: { cluster: { name, id } } });
+/** Each cluster has its own revision, and no run has recorded that it shares its name. */
+const withId = (name: string, id: string) => ({
+  changes: { cluster: { name, id }, revision: Number.parseInt(id, 16) },
+});
 
 test('one cluster cannot hide the failure of another with the same name, but a restored one is fresh', async (t) => {
   const { store, env } = await createStore(t);
@@ -104,46 +105,6 @@ test('one cluster cannot hide the failure of another with the same name, but a r
   assert.deepEqual(rows, ['shared stale', 'restored ok']);
   assert.deepEqual(find('shared').warningCodes, ['cluster-ambiguous']);
   assertMentions(find('shared').warnings[0], 'a, b');
-});
-
-test('the forecast is that of history; a large fleet has estimates for the clusters with the most time left', async (t) => {
-  const { store, env } = await createStore(t);
-  const compare = async (name: string) => {
-    const { stdout } = await runInProcess(['history', '-o', 'json'], { ...env, CLUSTER_NAME: name });
-    return [(await runFleet(env, 0)).find(name), JSON.parse(stdout).forecast.days] as const;
-  };
-  await putCluster(store, 'noisy', 1, { count: 40, inUse: (days) => 900 - 20 * days + ((days * 31) % 17) });
-  for (let hours = 1.5; hours < 72; hours += 1)
-    await putCluster(store, 'noisy', hours, { inUse: () => 910 - hours });
-  const [alone, days] = await compare('noisy');
-  assert.ok(days > 0);
-  assert.deepEqual([alone.daysUntilFull, alone.estimated], [days, undefined]);
-  for (let index = 0; index < 30; index += 1)
-    await putCluster(store, `c${index}`, 1, { count: 6, inUse: (age) => 400 - (10 + index) * age });
-  const [urgent] = await compare('noisy');
-  assert.deepEqual([urgent.daysUntilFull, urgent.estimated], [days, undefined]);
-  const [calm, steadyDays] = await compare('c0');
-  assert.deepEqual([calm.daysUntilFull, calm.estimated, steadyDays], [62.4, true, 62.4]);
-});
-
-test('an estimate is not misled by a size that rises every hour and falls every night', async (t) => {
-  const { store, env } = await createStore(t);
-  const midnight = Math.floor(Date.now() / DAY_MS) * DAY_MS - DAY_MS;
-  for (let hours = -1; hours < 7 * 24; hours += 1) {
-    const newest = midnight - hours * HOUR_MS;
-    const inUse = () => 300 - 10 * Math.ceil(hours / 24) + 15 * new Date(newest).getUTCHours();
-    if (hours < 24 || hours % 24 === 1) await putCluster(store, 'hourly', 0, { newest, inUse });
-  }
-  const repository = {
-    store: await openStore({ kind: 'file', directory: store }, 'hourly', t.signal),
-    cluster: 'hourly',
-  };
-  const estimate = await inspectCluster(repository, { now: Date.now(), isEstimate: true });
-  assert.equal(estimate?.figures.estimated, true);
-  assert.deepEqual(
-    [estimate.figures.daysUntilFull, (await runFleet(env, 0)).find('hourly').daysUntilFull],
-    [38.9, 38.9],
-  );
 });
 
 test('--expect-file accepts what editors save, and refuses a list that is empty or has a wrong name', async (t) => {

@@ -52,14 +52,14 @@ const truncate = (text: string) => text.replace('<IsTruncated>false', '<IsTrunca
 
 function assertOnlyRead(): void {
   assert.deepEqual(proxy.requests.map(({ operation }) => operation).toSorted(), [
-    ...Array(3).fill('GetObject'),
+    ...Array(2).fill('GetObject'),
     ...Array(4).fill('ListObjectsV2'),
   ]);
   assert.ok(proxy.requests.every(({ key }) => key === '' || key.endsWith('.json')));
 }
 
 describe('fleet on S3', () => {
-  test('lists each directory once, and reads only manifests', async () => {
+  test('lists each directory once, and reads only its newest manifest', async () => {
     assert.deepEqual((await runFleet(env, 5, ...MAX_AGE)).rows, ROWS);
     assertOnlyRead();
   });

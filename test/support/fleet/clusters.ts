@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { toManifestName } from '../../../src/backup/catalog.ts';
+import { computeForecast, toManifestForecast, toPastRun } from '../../../src/backup/forecast.ts';
 import { formatManifest, type Manifest } from '../../../src/backup/manifest.ts';
 import { fakeManifest, type ManifestChanges, putFakeBackups } from '../backups/fake-manifests.ts';
 import { DAY_MS, MIB, HOUR_MS } from '../util/units.ts';
@@ -21,7 +22,7 @@ export function fakeClusterHistory(
   name: string,
   { newest, count = 1, inUse = () => 100, changes }: ClusterHistory,
 ): Manifest[] {
-  return Array.from({ length: count }, (_, days) => {
+  const manifests = Array.from({ length: count }, (_, days) => {
     const at = newest - days * DAY_MS;
     return fakeManifest({
       at,
@@ -32,6 +33,11 @@ export function fakeClusterHistory(
       ...changes,
     });
   });
+  const runs = manifests.flatMap(toPastRun);
+  return manifests.map((manifest) => ({
+    ...manifest,
+    ...toManifestForecast(computeForecast(runs, QUOTA, Date.parse(manifest.startedAt))),
+  }));
 }
 
 /** Writes a cluster's backups into a store that is a directory. The newest one is `hours` old. */

@@ -19,6 +19,7 @@ import { withAbort, createMonotonicClock } from '../../../util/async.ts';
 import type { Run } from '../../context.ts';
 import { createContentsChecker } from './check.ts';
 import { compareWithMembers, findMemberHash } from './compare.ts';
+import { forecastFromBackups } from '../../forecast.ts';
 import { checkForLoss } from '../../loss.ts';
 import { checkReserve, findReserves, withReserve } from '../../space/reserve.ts';
 
@@ -94,6 +95,7 @@ export async function takeBackup(task: BackupTask): Promise<TakenBackup> {
       ...(hash && { hashKV: hash }),
     });
     const { manifest, losses } = await checkForLoss(task, unchecked, getSpareMs(task));
+    Object.assign(manifest, await forecastFromBackups(task, manifest, getSpareMs(task)));
     signal.throwIfAborted();
     await pending.publish();
     // After the data file: retention deletes an archive that has none.
