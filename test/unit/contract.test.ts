@@ -28,7 +28,7 @@ import {
   readContract,
 } from '../support/contract/contract.ts';
 import { isCovered } from '../support/contract/samples.ts';
-import { runJson } from '../support/process/run-command.ts';
+import { runCommand, runJson } from '../support/process/run-command.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 
 // The part of the contract and the stored samples that needs no server. test/etcd and test/chart have the rest.
@@ -172,6 +172,13 @@ test('deletedBytes in a manifest of 0.6.0 still opens', async () => {
   const { deletedBytes } = JSON.parse(text).usage;
   assert.ok(deletedBytes > 0);
   assert.partialDeepStrictEqual(parseManifest(text), { value: { usage: { deletedBytes } } });
+});
+
+test('fleet reads the forecast and the age limit in a manifest of 0.6.1', async () => {
+  const env = { BACKUP_STORE: join(locateRelease('0.6.1'), 'outlook') };
+  // The exit code depends on the date.
+  const { clusters } = JSON.parse((await runCommand(['fleet', '-o', 'json'], env)).stdout);
+  assert.partialDeepStrictEqual(clusters, [{ daysUntilFull: 140.7, maxAgeSeconds: 170 * 3600 }]);
 });
 
 test('every field of every released manifest still opens, including the clocks of 8238ff69', async () => {
