@@ -91,7 +91,7 @@ export async function assessLosses(
   );
   if (warning) recorder?.warnAndLog(warning.code, warning.message);
   const emptied = recorder && (await describeEmptiedStore(run, knowledge));
-  if (emptied) recorder.warnAndLog('store-misplaced', emptied);
+  if (emptied) recorder.warnAndLog('backups-lost', emptied);
   return { knowledge, decision, second };
 }
 

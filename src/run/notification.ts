@@ -26,9 +26,12 @@ export function toNotification(report: Report, command: string): Notification {
   // The backup succeeds, but it may be the only job that sees the outage before the next run.
   const isFull = command === 'backup' && hasMetNoSpace(report);
   const isNearlyFull = report.warningCodes.includes('quota-nearly-full');
+  // Only one run warns of this, and the summary may name another warning.
+  const emptied = report.warnings[report.warningCodes.indexOf('backups-lost')];
   const nextSteps = [
     findNextStep(report) ?? (isFull ? AT_NOSPACE : undefined),
     loss && splitAdvice(loss)[1],
+    emptied && `The store has lost its earlier backups. ${splitAdvice(emptied)[1]}`,
     findNearlyFullAdvice(report),
     report.limitedBySpace && splitAdvice(report.warnings[report.warningCodes.indexOf('store-full')] ?? '')[1],
   ].filter((step) => step !== undefined);
@@ -42,6 +45,7 @@ export function toNotification(report: Report, command: string): Notification {
     codes: [
       ...(report.errorCode ? [report.errorCode] : []),
       ...(isFull ? ['etcd-nospace' as const] : []),
+      ...(emptied === undefined ? [] : ['backups-lost' as const]),
       ...report.problemCodes,
       ...(isNearlyFull && loss === undefined ? ['quota-nearly-full' as const] : []),
       ...report.warningCodes,
@@ -52,6 +56,7 @@ export function toNotification(report: Report, command: string): Notification {
       isNearlyFull ||
       report.limitedBySpace?.isNew === true ||
       loss !== undefined ||
+      emptied !== undefined ||
       (exitCode !== EXIT.ok && (exitCode !== EXIT.locked || command === 'backup')) ||
       report.errorCode === 'lock-stuck' ||
       copy?.status === 'failed',

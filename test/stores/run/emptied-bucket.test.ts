@@ -7,6 +7,7 @@ import { runJob } from '../../support/process/run-job.ts';
 import { assertSteps } from '../../support/run/assertions.ts';
 import { getReport, listStoreWarnings } from '../../support/run/report.ts';
 import { BACKUP_ONLY } from '../../support/run/settings.ts';
+import { startWebhook } from '../../support/run/webhook.ts';
 import { startS3 } from '../../support/stores/s3-server.ts';
 import { share } from '../fixtures.ts';
 
@@ -29,12 +30,17 @@ async function backUp(env: Record<string, string>, warnings: number): Promise<st
   return String(report.backup?.name);
 }
 
-test('the next run after a bucket was emptied takes its backup, and warns', async () => {
-  const env = inBucket('emptied');
+test('the next run after a bucket was emptied takes its backup, and sends one message', async () => {
+  await using webhook = await startWebhook();
+  const env = { ...inBucket('emptied'), ...webhook.env };
   await backUp(env, 0);
   await s3.clear();
   await backUp(env, 1);
   await backUp(env, 0);
+  assert.deepEqual(
+    webhook.take().map(({ text }) => text.includes('backups-lost')),
+    [true],
+  );
 });
 
 test("the record of the store is not counted as a user's key", async () => {
