@@ -1,6 +1,6 @@
 import { isComplete, readCatalog } from '../backup/catalog.ts';
 import type { Manifest } from '../backup/manifest.ts';
-import { isAhead, validateInOrder } from '../backup/validate.ts';
+import { validateNewestFirst } from '../backup/validate.ts';
 import type { Config } from '../config/config.ts';
 import { Failure, formatError } from '../errors.ts';
 import { discover } from '../etcd/cluster/discover.ts';
@@ -121,12 +121,11 @@ export async function readLastRescue(
   const cluster = clusterName ?? clusterId;
   const store = await openStore(backup.store, cluster, signal);
   const now = new Date().getTime();
-  // A backup from a clock that was ahead would count as the newest one until that time has come.
-  const entries = (await readCatalog(store))
-    .filter((entry) => isComplete(entry) && !isAhead(entry, now))
-    .slice(0, MAX_READ);
+  const entries = (await readCatalog(store)).filter(isComplete);
+  let read = 0;
   let rescues = 0;
-  for await (const validated of validateInOrder({ store, cluster, clusterId }, entries)) {
+  for await (const validated of validateNewestFirst({ store, cluster, clusterId }, entries, now)) {
+    if (validated.ok || validated.fault !== 'ahead') read += 1;
     const isOld = validated.entry.at < since;
     if (validated.ok) {
       past.newest ??= toPastBackup(validated.manifest);
@@ -137,7 +136,7 @@ export async function readLastRescue(
       const isEarly = rescues === 1 && hasPassedDefragUsage(config, raw.size / quotaBytes, usage);
       if (rescue && !isEarly) past.lastRescue ??= new Date(finishedAt);
     }
-    if (past.newest !== undefined && (isOld || past.lastRescue !== undefined)) break;
+    if (read === MAX_READ || (past.newest !== undefined && (isOld || past.lastRescue !== undefined))) break;
   }
   return past;
 }
