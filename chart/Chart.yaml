@@ -7,10 +7,10 @@ version: 0.6.0
 appVersion: 0.6.0
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
-home: https://github.com/etcd-upkeep/etcd-upkeep
-icon: https://raw.githubusercontent.com/etcd-upkeep/etcd-upkeep/main/docs/icon.svg
+home: https://github.com/no.owner/etcd-upkeep
+icon: https://raw.githubusercontent.com/no.owner/etcd-upkeep/main/docs/icon.svg
 sources:
-  - https://github.com/etcd-upkeep/etcd-upkeep
+  - https://github.com/no.owner/etcd-upkeep
 keywords: [etcd, backup, snapshot, compaction, defragmentation, kubeadm, cronjob]
 annotations:
   artifacthub.io/license: Apache-2.0
@@ -85,8 +85,8 @@ annotations:
       image: quay.io/coreos/etcd:v3.7.3
   artifacthub.io/links: |
     - name: Restore
-      url: https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/restore.md
+      url: https://github.com/no.owner/etcd-upkeep/blob/main/docs/restore.md
     - name: Changes
-      url: https://github.com/etcd-upkeep/etcd-upkeep/blob/main/CHANGELOG.md
+      url: https://github.com/no.owner/etcd-upkeep/blob/main/CHANGELOG.md
     - name: Troubleshooting
-      url: https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/troubleshooting.md
+      url: https://github.com/no.owner/etcd-upkeep/blob/main/docs/troubleshooting.md

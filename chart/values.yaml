@@ -484,7 +484,7 @@ prometheusRule:
   # -- Labels for all alerts
   additionalRuleLabels: {}
   # -- Runbook that alerts link to
-  runbookUrl: https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/monitoring.md
+  runbookUrl: https://github.com/no.owner/etcd-upkeep/blob/main/docs/monitoring.md
   runs:
     # -- Alerts on run metrics. If you do not configure `metrics`, set this to `false`.
     enabled: true

@@ -5,9 +5,9 @@ body:
   - type: markdown
     attributes:
       value: |
-        If you found a vulnerability, [report it privately](https://github.com/etcd-upkeep/etcd-upkeep/security/advisories/new).
-        If your cluster is down, [Troubleshooting](https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/troubleshooting.md)
-        and [Restore](https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/restore.md) are faster than an issue.
+        If you found a vulnerability, [report it privately](https://github.com/no.owner/etcd-upkeep/security/advisories/new).
+        If your cluster is down, [Troubleshooting](https://github.com/no.owner/etcd-upkeep/blob/main/docs/troubleshooting.md)
+        and [Restore](https://github.com/no.owner/etcd-upkeep/blob/main/docs/restore.md) are faster than an issue.
   - type: textarea
     id: what
     attributes:

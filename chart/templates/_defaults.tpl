@@ -237,7 +237,7 @@ prometheusRule:
   annotations: {}
   namespace: ""
   additionalRuleLabels: {}
-  runbookUrl: https://github.com/etcd-upkeep/etcd-upkeep/blob/main/docs/monitoring.md
+  runbookUrl: https://github.com/no.owner/etcd-upkeep/blob/main/docs/monitoring.md
   runs:
     enabled: true
     allClusters: false

@@ -11,7 +11,7 @@ import { CASES, endedOnNode } from './alert-cases.ts';
 import { assertAlerts, checkRules, ALL_ALERTS, type Rules, renderRules, listRules } from './rules.ts';
 
 const PAGE = 'docs/monitoring.md';
-const PAGE_URL = `https://github.com/etcd-upkeep/etcd-upkeep/blob/main/${PAGE}`;
+const PAGE_URL = `https://github.com/no.owner/etcd-upkeep/blob/main/${PAGE}`;
 
 const renderGroups = async (prometheusRule: object): Promise<string[]> =>
   (await renderRules({ values: { prometheusRule } })).groups.map(({ name }) => name);

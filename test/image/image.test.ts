@@ -49,7 +49,7 @@ test('the image identifies itself, starts without a shell and is not root', (t) 
 
 test("the image's labels name its source and its version", () => {
   const { version, description } = packageJson;
-  const home = 'https://github.com/etcd-upkeep/etcd-upkeep';
+  const home = 'https://github.com/no.owner/etcd-upkeep';
   const labels = Object.entries(image.Config.Labels).flatMap(([name, value]) => {
     const [, key] = /^org\.opencontainers\.image\.(.+)$/.exec(name) ?? [];
     return key === undefined ? [] : [[key, value]];

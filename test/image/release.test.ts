@@ -52,7 +52,7 @@ const MENTIONS = [
   'helm install --version VERSION',
   'helm install --set image.tag=VERSION',
   'npm install ./etcd-upkeep-VERSION.tgz',
-  'https://github.com/etcd-upkeep/etcd-upkeep/releases/download/vVERSION/node-script.sh',
+  'https://github.com/no.owner/etcd-upkeep/releases/download/vVERSION/node-script.sh',
   'release.yaml@refs/tags/vVERSION',
   '    targetRevision: VERSION',
   '  tag: "VERSION"',

@@ -5,7 +5,7 @@ import { REPOSITORY } from '../util/repository.ts';
 
 /** Reads the documents as GitHub renders them: the anchors of their headings, and the targets of their links. */
 
-const REPOSITORY_URL = 'https://github.com/etcd-upkeep/etcd-upkeep';
+const REPOSITORY_URL = 'https://github.com/no.owner/etcd-upkeep';
 /** Pages that GitHub generates, and the identity of the workflow that signs releases. */
 const GITHUB_PAGES = ['/issues/new/choose', '/security/advisories/new', '/.github/workflows/release.yaml'];
 

@@ -142,7 +142,7 @@ test('Chart.yaml has the changes of its version, and an icon that exists', () =>
   const changes = parseChanges(read('CHANGELOG.md'), version);
   assert.ok(changes.length > 0);
   assert.deepEqual(parse(annotations['artifacthub.io/changes']), changes, 'npm run docs writes them');
-  const [, path = ''] = icon.split('https://raw.githubusercontent.com/etcd-upkeep/etcd-upkeep/main/');
+  const [, path = ''] = icon.split('https://raw.githubusercontent.com/no.owner/etcd-upkeep/main/');
   assert.ok(existsSync(join(REPOSITORY, path)) && path.endsWith('.svg'), icon);
 });
 
@@ -264,7 +264,7 @@ test('heading anchors are generated as on GitHub', () => {
 });
 
 test('the link check finds a broken link', () => {
-  const site = 'https://github.com/etcd-upkeep/etcd-upkeep';
+  const site = 'https://github.com/no.owner/etcd-upkeep';
   assert.match(checkLink('docs/nowhere.md', 'README.md') ?? '', /there is no docs\/nowhere\.md/);
   assert.match(checkLink('restore.md#6-rest', 'docs/drill.md') ?? '', /has no heading #6-rest/);
   assert.match(checkLink('#nowhere', 'docs/drill.md') ?? '', /has no heading #nowhere/);
