@@ -52,7 +52,7 @@ test("a backup has the run's pod, but its own heartbeat, and neither its lock wa
   const run = getJob(manifests).template.spec;
   const [container] = run.containers;
   const env = container.env
-    .filter(({ name }) => !['LOCK_WAIT', 'ACTIVE_DEADLINE_SECONDS'].includes(name))
+    .filter(({ name }) => !['LOCK_WAIT', 'MEMBER_WAIT', 'ACTIVE_DEADLINE_SECONDS'].includes(name))
     .map((variable) =>
       variable.name === 'HEARTBEAT_URL'
         ? { name: 'BACKUP_HEARTBEAT_URL', valueFrom: { secretKeyRef: { name: 'monitors', key: 'backup' } } }
