@@ -26,7 +26,7 @@ const NO_OTHER_STEP = 'A step imports its own parts, but no other step: only run
 const RUN_RULES = [
   {
     files: 'src/run/plan/**',
-    group: ['**/etcd/**', '!**/etcd/types.ts', '!**/etcd/versions.ts', '../steps/**'],
+    group: ['**/etcd/**', '!**/etcd/{alarms,types,versions}.ts', '../steps/**'],
     message: 'The plan is computed from plain data, and sends no requests.',
   },
   { files: 'src/run/steps/*.ts', group: ['./*.ts'], message: NO_OTHER_STEP },

@@ -1,9 +1,10 @@
 import type { Config } from '../config/config.ts';
 import { type Diagnostic, listMessages } from '../errors.ts';
+import { listFullMembers } from '../etcd/alarms.ts';
 import { type ClusterStatus, getVoters } from '../etcd/types.ts';
 import type { Policy } from '../run/plan/decision.ts';
 import { decideDefragmentation, decideMembers } from '../run/plan/defragment.ts';
-import { filterAlarms, formatMemberById } from '../run/plan/health.ts';
+import { formatMemberById } from '../run/plan/health.ts';
 import { findFullestMember, formatQuotaUsage, type FullestMember, getQuota } from '../run/plan/quota.ts';
 import { formatDuration, formatMebibytes, formatPercent } from '../util/format.ts';
 import { decideOnSteadyFile, type SteadyFacts } from './steady.ts';
@@ -26,9 +27,9 @@ export function decideOnProbe(
   policy: Pick<GuardPolicy, 'guard' | 'quotaBytes'>,
 ): ProbeDecision {
   if (probe.lock !== undefined) return { kind: 'busy', reason: `another run holds the lock: ${probe.lock}` };
-  const full = filterAlarms(probe, 'NOSPACE');
+  const full = listFullMembers(probe);
   if (full.length > 0) {
-    const members = full.map(({ memberId }) => formatMemberById(probe, memberId));
+    const members = full.map((id) => formatMemberById(probe, id));
     return { kind: 'full', reason: `etcd refuses writes: NOSPACE on ${members.join(', ')}` };
   }
   const fullest = findFullestMember(probe, policy);

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Config } from '../config/config.ts';
 import { EXIT, formatError, isBug, isFailure } from '../errors.ts';
+import { isAtNoSpace } from '../etcd/alarms.ts';
 import { readDataChange } from '../etcd/client/keys.ts';
 import { type ClusterClient, discover } from '../etcd/cluster/discover.ts';
 import { inspect } from '../etcd/cluster/inspect.ts';
@@ -11,7 +12,6 @@ import type { RunContext } from '../run/context.ts';
 import { listSettingAdvice } from '../run/plan/advice.ts';
 import type { Decision } from '../run/plan/decision.ts';
 import { findDiskProblem } from '../run/plan/defragment.ts';
-import { filterAlarms } from '../run/plan/health.ts';
 import { createPlan } from '../run/plan/plan.ts';
 import { getQuota, isTooFullToDisarm, MAX_USAGE } from '../run/plan/quota.ts';
 import type { StepName, StepStatus } from '../run/plan/steps.ts';
@@ -76,8 +76,7 @@ async function decideOnCluster(
   cluster: ClusterStatus,
   config: Config,
 ): Promise<RepeatDecision | { kind: 'busy'; reason: string }> {
-  if (filterAlarms(cluster, 'NOSPACE').length === 0)
-    return { kind: 'busy', reason: 'NOSPACE was disarmed meanwhile' };
+  if (!isAtNoSpace(cluster)) return { kind: 'busy', reason: 'NOSPACE was disarmed meanwhile' };
   const fingerprint = fingerprintCluster(cluster, config);
   const pauses = await listPauses(new Roles(client));
   const pause = pauses.find((one) => one.fingerprint === fingerprint);
@@ -110,7 +109,7 @@ async function recordPause(
 ): Promise<void> {
   if (steps.disarm.status === 'done' || (exitCode !== EXIT.ok && exitCode !== EXIT.partial)) return;
   const cluster = await readStatus(client, config);
-  if (filterAlarms(cluster, 'NOSPACE').length === 0) return;
+  if (!isAtNoSpace(cluster)) return;
   const pause: RescuePause = {
     at: readClock(),
     // What was deleted during the run is a change that the next check has to see.

@@ -1,10 +1,10 @@
 import type { OwnRepository } from '../backup/validate.ts';
 import type { Config } from '../config/config.ts';
+import type { InspectedStatus } from '../etcd/alarms.ts';
 import type { Comparison } from '../etcd/cluster/consistency.ts';
 import type { ClusterClient } from '../etcd/cluster/discover.ts';
 import type { Lock } from '../etcd/lock/lock.ts';
 import type { RoleLock } from '../etcd/lock/role-lock.ts';
-import type { ClusterStatus } from '../etcd/types.ts';
 import type { Log } from '../log.ts';
 import type { Store } from '../storage/store.ts';
 import type { Plan } from './plan/plan.ts';
@@ -35,7 +35,7 @@ export interface RunContext {
 /** A view of the run's `Planner`. The status and the plan change while the members are compared: during the backup, and in a gate. */
 interface CurrentPlan {
   /** The inspected status, with what the comparison has found so far. The gate reads the members again before each change. */
-  readonly cluster: ClusterStatus;
+  readonly cluster: InspectedStatus;
   readonly comparison: Comparison;
   readonly plan: Plan;
 }

@@ -1,11 +1,11 @@
 import type { VerifiedBackup } from '../backup/verify.ts';
 import type { Config } from '../config/config.ts';
+import { wasAtNoSpace } from '../etcd/alarms.ts';
 import type { Permit } from '../etcd/client/connection.ts';
 import { awaitApproval, BEFORE_A_CHANGE, type Wait } from '../etcd/cluster/recheck.ts';
 import { type ClusterStatus, isCurrent, type Verdict } from '../etcd/types.ts';
 import { compareBeforeChange } from './comparison.ts';
 import type { Run } from './context.ts';
-import { filterAlarms } from './plan/health.ts';
 import { recheckStep } from './plan/plan.ts';
 import type { ChangingStep } from './plan/steps.ts';
 
@@ -56,11 +56,10 @@ const adaptToNospace = ({ steadyMs, timeoutMs }: Wait, { defrag }: Config): Wait
 export function openGate(step: ChangingStep, run: Run, guarantee: BackupGuarantee): Gate {
   const { client, config, lock, log, signal } = run;
   const decide = (current: ClusterStatus): Verdict => recheckStep(step, run.cluster, current, config);
-  const isFull = filterAlarms(run.cluster, 'NOSPACE').length > 0;
   const waitUntilSafe = (wait = BEFORE_A_CHANGE): Promise<ClusterStatus> =>
     awaitApproval(
       { client, planned: run.cluster, decide, log, signal },
-      isFull ? adaptToNospace(wait, config) : wait,
+      wasAtNoSpace(run) ? adaptToNospace(wait, config) : { ...wait, atNoSpace: adaptToNospace(wait, config) },
     );
   return {
     guarantee,

@@ -13,6 +13,7 @@ import { staysBehind } from '../backup/unencrypted.ts';
 import { validateManifest } from '../backup/validate.ts';
 import type { Config, KeepPolicy } from '../config/config.ts';
 import { isFailure } from '../errors.ts';
+import { wasAtNoSpace } from '../etcd/alarms.ts';
 import { KeyReader } from '../etcd/client/key-reader.ts';
 import { countObjects } from '../etcd/client/objects.ts';
 import { readStatus } from '../etcd/client/status.ts';
@@ -29,7 +30,6 @@ import { assessLosses } from './loss.ts';
 import { decidePrune } from './plan/backup.ts';
 import { canCompactionWait, KEEPS_HISTORY } from './plan/compact.ts';
 import { type Decision, proceed, skip } from './plan/decision.ts';
-import { filterAlarms } from './plan/health.ts';
 import { createPlan, listAllWarnings, listMemberDecisions } from './plan/plan.ts';
 import { predictRun } from './plan/predict.ts';
 import type { RunRecorder } from './recorder.ts';
@@ -254,7 +254,7 @@ export async function previewRetention(
         validateManifest(source && missing.has(entry) ? { ...repository, store: source } : repository, entry),
     },
     repository,
-    { keep, now, own: own.name, hold, losses, isRescue, isFull: filterAlarms(cluster, 'NOSPACE').length > 0 },
+    { keep, now, own: own.name, hold, losses, isRescue, isFull: wasAtNoSpace({ cluster }) },
   );
   const missingNames = new Set([...missing].map(({ name }) => name));
   const isStored = ({ name }: { name: string }): boolean => !missingNames.has(name);

@@ -1,8 +1,8 @@
 import type { Config } from '../config/config.ts';
 import { EXIT, toExitCode } from '../errors.ts';
+import { wasAtNoSpace } from '../etcd/alarms.ts';
 import { listMemberAlarms } from '../etcd/client/status.ts';
 import type { RunContext } from './context.ts';
-import { filterAlarms } from './plan/health.ts';
 import { decideDisarm, findFullestMember, TARGET_USAGE } from './plan/quota.ts';
 
 /**
@@ -13,7 +13,7 @@ export function needsSecondRun(config: Config, { recorder, signal, isRepeat }: R
   const { clusterStatus: cluster, membersAfter = [], problems, ended, steps } = recorder.state;
   if (isRepeat || config.isBackupOnly || signal.aborted || cluster === undefined) return false;
   if (ended !== undefined && toExitCode(ended) === EXIT.bug) return false;
-  if (filterAlarms(cluster, 'NOSPACE').length > 0) return false;
+  if (wasAtNoSpace({ cluster })) return false;
   if (steps.disarm?.status === 'done')
     return (findFullestMember({ ...cluster, members: membersAfter }, config)?.usage ?? 0) >= TARGET_USAGE;
   return decideDisarm({ ...cluster, alarms: listMemberAlarms(membersAfter) }, config, problems).do;

@@ -5,7 +5,8 @@ import type { Usage } from '../bolt/usage/usage.ts';
 import type { Code } from '../codes.ts';
 import type { ConfigProblem } from '../config/environment.ts';
 import type { Diagnostic } from '../errors.ts';
-import type { ClusterStatus, Member } from '../etcd/types.ts';
+import type { InspectedStatus } from '../etcd/alarms.ts';
+import type { Member } from '../etcd/types.ts';
 import type { ReportedWindow } from './plan/compact.ts';
 import type { StepName, StepStatus } from './plan/steps.ts';
 
@@ -21,7 +22,7 @@ export interface RunState extends StepResults {
   /** Those of `plannedSteps` that depend on a measurement, or on how much space the earlier ones free. */
   conditionalSteps?: readonly StepName[];
   clientCertificateExpiresAt?: Date | undefined;
-  clusterStatus?: ClusterStatus;
+  clusterStatus?: InspectedStatus;
   problems: readonly Diagnostic[];
   warnings: readonly Diagnostic[];
   steps: Readonly<Partial<Record<StepName, StepReport>>>;

@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { CLOCKS } from '../backup/manifest.ts';
 import type { Config } from '../config/config.ts';
+import { isAtNoSpace } from '../etcd/alarms.ts';
 import type { Connection } from '../etcd/client/connection.ts';
 import { readLocalRange } from '../etcd/client/keys.ts';
 import { readMemberClock } from '../etcd/client/status.ts';
@@ -12,7 +13,6 @@ import { withTimeout } from '../util/async.ts';
 import { TIMELINE_KEY } from '../util/etcd-keys.ts';
 import { object, oneOf, parseDocument, TIME } from '../util/schema.ts';
 import type { Run } from './context.ts';
-import { filterAlarms } from './plan/health.ts';
 import { computeAgeMs, orderMarks, searchMarks } from './plan/time-window.ts';
 
 // etcd does not record when a revision was written. If COMPACTION_RETENTION is a duration, each run and each `backup` writes
@@ -44,7 +44,7 @@ export async function addTimeline(
         limit.throwIfAborted();
         return readMark(connection, at, empty);
       });
-      if (marks.length === 0 && filterAlarms(cluster, 'NOSPACE').length > 0)
+      if (marks.length === 0 && isAtNoSpace(cluster))
         return { ...empty, problem: 'the history has no mark, and none can be written at NOSPACE' };
       const isOvertaken = newest !== undefined && newest.revision < compactRevision;
       return { ...empty, marks: orderMarks(marks), isOvertaken };

@@ -1,5 +1,6 @@
 import { createDigestReader, type StreamedDigest } from '../../bolt/digest.ts';
 import { collectGarbage } from '../../util/node-workarounds/garbage.ts';
+import { isAtNoSpace } from '../alarms.ts';
 import { accessDeniedError, toEtcdError } from '../errors.ts';
 import { isRunInProgress } from '../lock/lock.ts';
 import { scanSnapshot, type SnapshotScan } from '../snapshot/scan.ts';
@@ -170,8 +171,7 @@ export class Comparison {
 const DAMAGED: HashAgreement = { kind: 'not-checked', message: 'a database is damaged' };
 
 /** At NOSPACE there are no writes for HashKV to block. It is faster than the streams, unless the files are not in the page cache. */
-export const isWorthStreaming = ({ alarms }: Pick<ClusterStatus, 'alarms'>): boolean =>
-  !alarms.some(({ type }) => type === 'NOSPACE');
+export const isWorthStreaming = (cluster: Pick<ClusterStatus, 'alarms'>): boolean => !isAtNoSpace(cluster);
 
 /**
  * Completes a deferred comparison for a command that neither backs up nor takes the lock.

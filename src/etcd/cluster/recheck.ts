@@ -1,4 +1,5 @@
 import { Failure } from '../../errors.ts';
+import { isAtNoSpace } from '../alarms.ts';
 import type { Log } from '../../log.ts';
 import { createMinuteThrottle, poll } from '../../util/async.ts';
 import { listAlarms, listMembersLinearizable } from '../client/maintenance.ts';
@@ -26,6 +27,8 @@ export interface Wait {
   timeoutMs: number;
   /** Adds an entry to the log first. Without writes, a member that can no longer apply any would not lag. */
   needsNewEntry?: boolean;
+  /** Replaces this wait as soon as NOSPACE begins. */
+  atNoSpace?: Wait;
 }
 
 /** Long enough for an election, too short to overlook an unhealthy member. */
@@ -37,15 +40,17 @@ const PAUSES = { pauseMs: 50, maxPauseMs: 500 };
  * @throws Failure `refused` if they never will, or do not in time
  */
 export async function awaitApproval(
-  { client, planned, decide, log, signal }: RecheckInput,
-  { steadyMs, timeoutMs, needsNewEntry }: Wait,
+  input: RecheckInput,
+  { steadyMs, timeoutMs, needsNewEntry, atNoSpace }: Wait,
 ): Promise<ClusterStatus> {
+  const { client, planned, decide, log, signal } = input;
   const shouldWarn = createMinuteThrottle();
   let allowedSince: number | undefined;
   let last: Verdict = { kind: 'go' };
   for await (const { isExpired } of poll({ ...PAUSES, timeoutMs: steadyMs + timeoutMs, signal })) {
     const { cluster, verdict } = await readAndDecide();
     if (verdict.kind === 'never') throw new Failure('refused', verdict.code, verdict.reason);
+    if (atNoSpace && cluster && isAtNoSpace(cluster)) return awaitApproval(input, atNoSpace);
     const now = performance.now();
     allowedSince = verdict.kind === 'go' ? (allowedSince ?? now) : undefined;
     if (cluster !== undefined && allowedSince !== undefined && now - allowedSince >= steadyMs) return cluster;

@@ -1,11 +1,11 @@
 import { getTotalBytes, isMostlyLeases, LEASES_ADVICE, type Usage } from '../../bolt/usage/usage.ts';
 import type { Code } from '../../codes.ts';
 import type { Config } from '../../config/config.ts';
+import { isAtNoSpace } from '../../etcd/alarms.ts';
 import type { ClusterStatus } from '../../etcd/types.ts';
 import { formatMebibytes, formatPercent, pluralize } from '../../util/format.ts';
 import { explainLaterShortening, getKubeApiserverWindow } from './compact.ts';
 import type { Policy } from './decision.ts';
-import { filterAlarms } from './health.ts';
 import { estimateKeptDeletions } from './history.ts';
 import { createPlan } from './plan.ts';
 import { predictRun } from './predict.ts';
@@ -43,7 +43,7 @@ export function adviseOnKeptHistory(
   }
   if (off[0] === undefined) return undefined;
   if (keepsRetention) return formatAdvice('all of COMPACTION_RETENTION', off[0], noRetention);
-  if (kept === 0 || filterAlarms(cluster, 'NOSPACE').length === 0) return undefined;
+  if (kept === 0 || !isAtNoSpace(cluster)) return undefined;
   const settings = off.map((variable) => `${variable}=true`).join(' ');
   return formatAdvice(`the ${pluralize(kept, 'revision')} that kube-apiserver keeps`, off[0], settings);
 }

@@ -1,8 +1,8 @@
 import { OWN_VARIABLES } from '../../config/variables.ts';
 import { type Diagnostic, withCode } from '../../errors.ts';
+import { isAtNoSpace, listFullMembers } from '../../etcd/alarms.ts';
 import { type ClusterStatus, getVoters } from '../../etcd/types.ts';
 import { formatAge, formatPercent, pluralize } from '../../util/format.ts';
-import { filterAlarms } from './health.ts';
 import { findFullestMember, getQuota, reachesUsage, TARGET_USAGE } from './quota.ts';
 import { type Decision, proceed, type Policy, refuse, refuseUnhealthy, skip } from './decision.ts';
 import {
@@ -105,7 +105,7 @@ export const canCompactionWait = (cluster: ClusterStatus, policy: Policy, isResc
 
 /** Whether NOSPACE is active, or the bytes in use have reached DEFRAG_QUOTA_USAGE. */
 const isQuotaAtRisk = (cluster: ClusterStatus, policy: Policy): boolean =>
-  filterAlarms(cluster, 'NOSPACE').length > 0 ||
+  isAtNoSpace(cluster) ||
   getVoters(cluster).some((member) => {
     const quota = getQuota(member, cluster, policy);
     return (
@@ -159,7 +159,7 @@ const ROOMY_USAGE = 0.5;
 
 /** Whether the compaction may go on with `SHORTER_WINDOWS`. A large write can raise NOSPACE well below the quota. */
 export const mayShrinkWindow = (cluster: ClusterStatus, policy: Policy): boolean =>
-  filterAlarms(cluster, 'NOSPACE').length > 0 && getFullness(cluster, policy) !== 'has-room';
+  isAtNoSpace(cluster) && getFullness(cluster, policy) !== 'has-room';
 
 /** Whether a defragmentation would leave room on every voting member. At NOSPACE a file is about as large as its quota. */
 export const hasRoom = (cluster: ClusterStatus, policy: Policy): boolean =>
@@ -189,7 +189,7 @@ function getFullness(cluster: ClusterStatus, policy: Policy): Fullness {
       ? [{ id: member.id, dbSize: member.status.dbSize, quota: getQuota(member, cluster, policy) }]
       : [],
   );
-  const alarmed = new Set(filterAlarms(cluster, 'NOSPACE').map(({ memberId }) => memberId));
+  const alarmed = new Set(listFullMembers(cluster));
   // An alarm can remain after its cause is gone: after a defragmentation by hand it only has to be disarmed.
   const isFull = databases.some(({ id, dbSize, quota }) =>
     quota.kind === 'assumed' ? alarmed.has(id) : reachesUsage(dbSize, quota, TARGET_USAGE),
@@ -201,7 +201,7 @@ function getFullness(cluster: ClusterStatus, policy: Policy): Fullness {
 /** Free pages are no reason to remove history. The guard's lower threshold is one only while etcd refuses writes. */
 function isNearlyFull(cluster: ClusterStatus, policy: Policy): boolean {
   const { quotaUsage, rescueUsage = quotaUsage } = policy.defrag;
-  const minUsage = filterAlarms(cluster, 'NOSPACE').length > 0 ? rescueUsage : quotaUsage;
+  const minUsage = isAtNoSpace(cluster) ? rescueUsage : quotaUsage;
   const fullest = findFullestMember(cluster, policy);
   if (fullest === undefined || fullest.usage < minUsage) return false;
   return isQuotaAtRisk(cluster, policy) || !hasRoom(cluster, policy);
@@ -214,7 +214,7 @@ export function explainLaterShortening(cluster: ClusterStatus, policy: Policy): 
   const shortened = Math.max(NEARLY_FULL_WINDOW, getKubeApiserverWindow(cluster));
   const isLonger = typeof retention !== 'number' || retention > shortened;
   const { usage = Infinity } = findFullestMember(cluster, policy) ?? {};
-  const isBelow = usage < quotaUsage && filterAlarms(cluster, 'NOSPACE').length === 0;
+  const isBelow = usage < quotaUsage && !isAtNoSpace(cluster);
   if (!enabled || !allowsShortening(policy) || !isLonger || !isBelow) return undefined;
   return (
     `A run keeps all of COMPACTION_RETENTION until a file reaches ${formatPercent(quotaUsage)} of the quota ` +

@@ -1,4 +1,5 @@
 import { type Diagnostic, withCode } from '../../errors.ts';
+import { isAtNoSpace } from '../../etcd/alarms.ts';
 import {
   type ClusterStatus,
   formatMember,
@@ -91,10 +92,8 @@ const getVersion = ({ status }: Member): string => status?.version ?? '';
 export const NO_THRESHOLD = 'no member reaches a threshold';
 
 /** The part of the cluster's status that decides with a member's sizes. */
-type Sizing = Pick<ClusterStatus, 'quotas' | 'disk' | 'isDiskUnknown'> &
-  Partial<Pick<ClusterStatus, 'alarms' | 'members'>>;
-
-const isAtNoSpace = ({ alarms = [] }: Sizing): boolean => alarms.some(({ type }) => type === 'NOSPACE');
+type Sizing = Pick<ClusterStatus, 'alarms' | 'quotas' | 'disk' | 'isDiskUnknown'> &
+  Partial<Pick<ClusterStatus, 'members'>>;
 
 /**
  * Whether a member is worth defragmenting at its current sizes. Decided for the plan, and again after the compaction.

@@ -1,4 +1,5 @@
 import { type Diagnostic, withCode } from '../../errors.ts';
+import { listFullMembers } from '../../etcd/alarms.ts';
 import { type Alarm, type ClusterStatus, formatMember, getVoters, type Member } from '../../etcd/types.ts';
 
 /** What is wrong with the cluster. With any problem, a run makes a backup and changes nothing in the cluster. */
@@ -28,7 +29,7 @@ export function findDataProblems(cluster: ClusterStatus): Diagnostic[] {
 
 /** What an operator should know about the cluster's health, although it stops no step. */
 export function listHealthWarnings(cluster: ClusterStatus): Diagnostic[] {
-  const full = filterAlarms(cluster, 'NOSPACE').map(({ memberId }) => formatMemberById(cluster, memberId));
+  const full = listFullMembers(cluster).map((id) => formatMemberById(cluster, id));
   const { hashes } = cluster;
   return [
     ...(hashes.kind === 'not-comparable' ? [withCode('members-not-compared', hashes.message)] : []),

@@ -1,4 +1,5 @@
 import { type Diagnostic, withCode } from '../../errors.ts';
+import { isAtNoSpace } from '../../etcd/alarms.ts';
 import {
   type ClusterStatus,
   formatMember,
@@ -8,7 +9,6 @@ import {
 } from '../../etcd/types.ts';
 import { formatMebibytes, formatSeconds } from '../../util/format.ts';
 import type { Policy } from './decision.ts';
-import { filterAlarms } from './health.ts';
 import { getQuota } from './quota.ts';
 
 // A member does not respond while it is defragmented. This file predicts that pause, and applies DEFRAG_MAX_PAUSE.
@@ -103,5 +103,5 @@ export function ignoresMaxPause(member: Member, cluster: ClusterStatus, policy: 
   const quota = getQuota(member, cluster, policy);
   const isNearQuota =
     quota.kind !== 'none' && (member.status?.dbSize ?? 0) >= policy.defrag.quotaUsage * quota.bytes;
-  return isNearQuota || filterAlarms(cluster, 'NOSPACE').length > 0;
+  return isNearQuota || isAtNoSpace(cluster);
 }

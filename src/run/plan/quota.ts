@@ -1,5 +1,6 @@
 import type { Config } from '../../config/config.ts';
 import { type Diagnostic, withCode } from '../../errors.ts';
+import { isAtNoSpace, listFullMembers } from '../../etcd/alarms.ts';
 import {
   type ClusterStatus,
   DEFAULT_QUOTA_BYTES,
@@ -12,7 +13,7 @@ import {
 } from '../../etcd/types.ts';
 import { formatMebibytes, formatPercent } from '../../util/format.ts';
 import { type Decision, type Policy, proceed, refuse, refuseUnhealthy, skip } from './decision.ts';
-import { filterAlarms, formatMemberById } from './health.ts';
+import { formatMemberById } from './health.ts';
 
 type Quotas = Pick<ClusterStatus, 'quotas'>;
 type QuotaSetting = Pick<Config, 'quotaBytes'>;
@@ -160,7 +161,7 @@ export function decideDisarm(
   policy: Pick<Policy, 'alarmDisarm' | 'backup' | 'quotaBytes'>,
   problems: readonly Diagnostic[],
 ): Decision {
-  const full = filterAlarms(cluster, 'NOSPACE').map(({ memberId }) => formatMemberById(cluster, memberId));
+  const full = listFullMembers(cluster).map((id) => formatMemberById(cluster, id));
   if (full.length === 0) return skip('step-not-needed', 'no NOSPACE alarm');
   if (!policy.alarmDisarm) {
     return skip(
@@ -198,7 +199,7 @@ export function computeExcessBytes(
   usage: number,
   expected: number | undefined,
 ): number {
-  if (filterAlarms(cluster, 'NOSPACE').length === 0) return 0;
+  if (!isAtNoSpace(cluster)) return 0;
   const excesses = listUsages(getVoters(cluster), cluster, policy)
     // A smaller file needs no defragmentation, whatever its result would be.
     .filter((one) => one.usage >= usage)

@@ -2,13 +2,13 @@ import { stat } from 'node:fs/promises';
 import type { Config } from '../../config/config.ts';
 import type { StoreConfig } from '../../config/stores/store.ts';
 import { Failure } from '../../errors.ts';
+import { wasAtNoSpace } from '../../etcd/alarms.ts';
 import { type ClusterStatus, formatMember } from '../../etcd/types.ts';
 import { runBlocking } from '../../util/blocking.ts';
 import { FREE_UP_SPACE, type PendingFile, type Store } from '../../storage/store.ts';
 import { formatBytes, formatPercent } from '../../util/format.ts';
 import { HEADROOM, readSpace } from '../../util/fs.ts';
 import { computeDiskReserve } from '../plan/defragment.ts';
-import { filterAlarms } from '../plan/health.ts';
 
 /** What a backup leaves free on the disk of its store. */
 export interface Reserve {
@@ -41,7 +41,7 @@ interface Sizes {
 export async function findReserves(
   { cluster, config }: Target,
   store: StoreConfig,
-  { snapshotBytes, ownBytes = 0, isUrgent = filterAlarms(cluster, 'NOSPACE').length > 0 }: Sizes,
+  { snapshotBytes, ownBytes = 0, isUrgent = wasAtNoSpace({ cluster }) }: Sizes,
 ): Promise<Reserves> {
   const headroom = { bytes: Math.ceil(snapshotBytes * HEADROOM), reason: 'for other writes' };
   const disk = store.kind === 'file' ? await readDisk(store.directory) : undefined;

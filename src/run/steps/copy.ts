@@ -24,6 +24,7 @@ import { staysBehind } from '../../backup/unencrypted.ts';
 import { type OwnRepository, validateBackup, validateInOrder } from '../../backup/validate.ts';
 import type { Config, CopyConfig } from '../../config/config.ts';
 import { type Diagnostic, isBug, toDiagnostic, withCode } from '../../errors.ts';
+import { wasAtNoSpace } from '../../etcd/alarms.ts';
 import { openStore } from '../../storage/open.ts';
 import { RetainedError } from '../../storage/store.ts';
 import { withAbort } from '../../util/async.ts';
@@ -32,7 +33,6 @@ import { createProgressReporter } from '../../util/progress.ts';
 import type { Run, RunContext } from '../context.ts';
 import { reportLosses, warnOfEndedHolds } from '../loss.ts';
 import { decidePrune } from '../plan/backup.ts';
-import { filterAlarms } from '../plan/health.ts';
 import { checkReserve, findReserves } from '../space/reserve.ts';
 import type { CopyReport } from '../state.ts';
 
@@ -134,7 +134,7 @@ async function copyAll(task: Task, progress: Progress): Promise<void> {
   await copyOne(task, original, copies);
   progress.copied = 1;
 
-  const isFull = filterAlarms(task.cluster, 'NOSPACE').length > 0;
+  const isFull = wasAtNoSpace(task);
   const retention = {
     keep: copy.keep,
     now: new Date(),

@@ -10,6 +10,7 @@ import {
   rewordStepFailure,
   withCode,
 } from '../../errors.ts';
+import { isAtNoSpace } from '../../etcd/alarms.ts';
 import type { Connection, Permit } from '../../etcd/client/connection.ts';
 import {
   awaitNoSnapshotStream,
@@ -42,7 +43,6 @@ import {
   NO_THRESHOLD,
 } from '../plan/defragment.ts';
 import { reachesQuota } from '../plan/expected-size.ts';
-import { filterAlarms } from '../plan/health.ts';
 import { estimatePauseSeconds, findExcess, ignoresMaxPause } from '../plan/pause.ts';
 import { getQuota } from '../plan/quota.ts';
 import type { StepResult } from '../plan/steps.ts';
@@ -154,7 +154,7 @@ function warnOfGrowth(
     `etcd is nearly full, and ${first.reason}. This run did not defragment ${names}. ${advice}`,
   );
   // At NOSPACE, the disarm step says how full the database is.
-  if (filterAlarms(cluster, 'NOSPACE').length === 0) recorder.warnAndLog(warning.code, warning.message);
+  if (!isAtNoSpace(cluster)) recorder.warnAndLog(warning.code, warning.message);
   return warning;
 }
 
@@ -234,7 +234,7 @@ async function defragmentWhenReady(
     throw new Failure('refused', decision.code, decision.reason);
   if (!decision.do) return undefined;
   // DEFRAG_WAIT protects the next member. At NOSPACE, waiting after the last one would only delay the first write.
-  const isUrgent = waiting.length === 1 && filterAlarms(permit.cluster, 'NOSPACE').length > 0;
+  const isUrgent = waiting.length === 1 && isAtNoSpace(permit.cluster);
   return defragmentNow(input, permit, connection, now, isUrgent ? 0 : config.defrag.waitMs);
 }
 

@@ -2,6 +2,7 @@ import { predictSize } from '../../backup/prediction.ts';
 import type { VerifiedBackup } from '../../backup/verify.ts';
 import { getTotalBytes, sumFigures, type Usage } from '../../bolt/usage/usage.ts';
 import { Failure } from '../../errors.ts';
+import { isAtNoSpace, wasAtNoSpace } from '../../etcd/alarms.ts';
 import type { Connection } from '../../etcd/client/connection.ts';
 import { type AgedKey, createPageReader, readDataChange, toRange } from '../../etcd/client/keys.ts';
 import { createLister } from '../../etcd/client/walk.ts';
@@ -16,7 +17,6 @@ import type { Gate } from '../gate.ts';
 import { measureSize } from '../measure.ts';
 import { findDiskProblem } from '../plan/defragment.ts';
 import { computeWorstSize } from '../plan/expected-size.ts';
-import { filterAlarms } from '../plan/health.ts';
 import { adviseOnQuota, computeExcessBytes, MAX_USAGE, TARGET_USAGE } from '../plan/quota.ts';
 
 /** Limits the rounds of deletion. Each round deletes the excess that the previous one left. */
@@ -51,7 +51,7 @@ export async function deleteExpendable(
   // The cluster was unhealthy. If it has recovered since, what fills it may still be history.
   if (plan.problems.length > 0 || recorder.state.steps.compact?.status === 'refused') return;
   // If the database filled up only after the backup, that has neither the newest objects nor their history.
-  if (filterAlarms(run.cluster, 'NOSPACE').length === 0) return;
+  if (!wasAtNoSpace(run)) return;
   let excess = await measureExcess(run, gate);
   if (excess.overTarget === 0) return;
   const explain = (why: string): void => {
@@ -236,7 +236,7 @@ async function deleteBatch(
   keys: readonly Buffer[],
 ): Promise<void> {
   const permit = await gate.requestPermit();
-  if (filterAlarms(permit.cluster, 'NOSPACE').length === 0)
+  if (!isAtNoSpace(permit.cluster))
     throw new Failure(
       'refused',
       'cluster-changed',

@@ -1,5 +1,6 @@
 import type { Usage } from '../../bolt/usage/usage.ts';
 import { Failure } from '../../errors.ts';
+import { listFullMembers, wasAtNoSpace } from '../../etcd/alarms.ts';
 import type { Connection, Permit } from '../../etcd/client/connection.ts';
 import { listAlarms } from '../../etcd/client/maintenance.ts';
 import { disarmNoSpace } from '../../etcd/cluster/changes.ts';
@@ -12,7 +13,6 @@ import type { Gate } from '../gate.ts';
 import { adviseOnFullMember, adviseOnKeptHistory, adviseOnSpace, explainDeletion } from '../plan/advice.ts';
 import { hasRoom } from '../plan/compact.ts';
 import { type Decision, skip } from '../plan/decision.ts';
-import { filterAlarms } from '../plan/health.ts';
 import {
   adviseOnLearner,
   decideDisarm,
@@ -49,7 +49,7 @@ export async function disarm(run: Run, gate: Gate): Promise<StepResult> {
   const leader = run.client.connections.get(cluster.leaderId ?? '');
   if (leader === undefined)
     throw new Failure('step', 'member-unreachable', 'NOSPACE was not disarmed: the leader cannot be reached');
-  const alarmed = filterAlarms(cluster, 'NOSPACE').map(({ memberId }) => memberId);
+  const alarmed = listFullMembers(cluster);
   if (alarmed.length === 0) return skip('step-not-needed', 'there is no longer a NOSPACE alarm');
   await disarmMembers(run, permit, leader, { alarmed, usage });
   run.log.info({ memberIds: alarmed }, 'alarm NOSPACE disarmed, the cluster takes writes again');
@@ -63,13 +63,11 @@ export async function disarm(run: Run, gate: Gate): Promise<StepResult> {
   return { status: 'done', reason: 'NOSPACE disarmed, and a write works' };
 }
 
-const hasFilledUp = ({ cluster }: Run): boolean => filterAlarms(cluster, 'NOSPACE').length === 0;
-
 const RUN_AGAIN =
   'NOSPACE began during this run, which keeps all history that is newer than its backup. Another run can remove that';
 
 function advise(run: Run, now: ClusterStatus, fullest: FullestMember, usage: Usage | undefined): string {
-  if (hasFilledUp(run)) return RUN_AGAIN;
+  if (!wasAtNoSpace(run)) return RUN_AGAIN;
   const { members, returningHistoryBytes: returningBytes = 0 } = run.recorder.state;
   const outcome = members.get(fullest.member.id);
   return adviseOnFullMember({ ...fullest, returningBytes, outcome }, now, run.config, usage);
@@ -99,12 +97,12 @@ async function disarmMembers(
     // A learner whose size or quota is unknown can be full. It raises the alarm only after the write has succeeded.
     if (isWritable) await pause(LEARNER_ALARM_MS, signal);
     const { alarms } = await readAlarms(client, permit.cluster);
-    const full = filterAlarms({ alarms }, 'NOSPACE').map(({ memberId }) => memberId);
+    const full = listFullMembers({ alarms });
     const learner = permit.cluster.members.find((member) => member.learner && full.includes(member.id));
     if (isWritable && learner === undefined) return;
-    const remedy = hasFilledUp(run)
-      ? RUN_AGAIN
-      : `${adviseOnSpace(permit.cluster, config, usage)}. ${THEN_DISARM}`;
+    const remedy = wasAtNoSpace(run)
+      ? `${adviseOnSpace(permit.cluster, config, usage)}. ${THEN_DISARM}`
+      : RUN_AGAIN;
     const advice =
       learner === undefined
         ? `${remedy}${adviseOnQuotas(listMembersWithAssumedQuota(permit.cluster, config))}`
@@ -136,5 +134,5 @@ async function disarmMember(permit: Permit, leader: Connection, memberId: string
   if (error === undefined) return;
   if (!mayHaveBeenDone(error.code)) throw error;
   const left = await listAlarms(leader);
-  if (left.some((alarm) => alarm.type === 'NOSPACE' && alarm.memberId === memberId)) throw error;
+  if (listFullMembers({ alarms: left }).includes(memberId)) throw error;
 }

@@ -3,13 +3,13 @@ import type { LossDecision } from '../../backup/loss/decide.ts';
 import { findOutdated, type Outdated, removeBackups } from '../../backup/prune.ts';
 import type { VerifiedBackup } from '../../backup/verify.ts';
 import { Failure, isFailure } from '../../errors.ts';
+import { wasAtNoSpace } from '../../etcd/alarms.ts';
 import type { Log } from '../../log.ts';
 import { RetainedError, type Store } from '../../storage/store.ts';
 import { formatTime, pluralize } from '../../util/format.ts';
 import { type Run, toRepository } from '../context.ts';
 import type { BackupGuarantee } from '../gate.ts';
 import { skip } from '../plan/decision.ts';
-import { filterAlarms } from '../plan/health.ts';
 import type { StepResult } from '../plan/steps.ts';
 import type { RunRecorder } from '../recorder.ts';
 import { returnReserve } from '../space/room.ts';
@@ -62,7 +62,7 @@ async function deleteOutdated(
     hold: manifest.hold,
     isRescue,
     losses: losses?.first,
-    isFull: filterAlarms(cluster, 'NOSPACE').length > 0,
+    isFull: wasAtNoSpace({ cluster }),
   });
   logUntouched(outdated, log);
   warnOfUntouched(outdated, store, recorder);

@@ -2,14 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Manifest } from '../../../src/backup/manifest.ts';
 import { loadConfig } from '../../../src/config/config.ts';
+import { isAtNoSpace, wasAtNoSpace } from '../../../src/etcd/alarms.ts';
 import { Connection } from '../../../src/etcd/client/connection.ts';
 import { compactPhysically, defragmentMember, deleteKeys } from '../../../src/etcd/cluster/changes.ts';
 import type { Run } from '../../../src/run/context.ts';
-import { type BackupGuarantee, findConfirmedSkip, openGate } from '../../../src/run/gate.ts';
+import { type BackupGuarantee, findConfirmedSkip, type Gate, openGate } from '../../../src/run/gate.ts';
 
 const ENDPOINTS = { ETCDCTL_ENDPOINTS: 'http://127.0.0.1:1' };
 
-// The two exported functions are type tests, and never run: `npm run check` fails if a marked line compiles.
+// The exported functions are type tests, and never run: `npm run check` fails if a marked line compiles.
 
 export async function changeWithoutPermit(connection: Connection, { cluster }: Run): Promise<void> {
   // @ts-expect-error A connection is no etcd3 client.
@@ -48,6 +49,13 @@ export async function getPermitWithoutBackup(
   openGate('prune', run, guarantee);
   // The intended way compiles.
   await compactPhysically(await openGate('compact', run, guarantee).requestPermit(), connection, 5, 1000);
+}
+
+export async function askForNoSpace(run: Run, gate: Gate): Promise<void> {
+  // @ts-expect-error The inspection does not show whether NOSPACE is on now.
+  isAtNoSpace(run.cluster);
+  wasAtNoSpace(run);
+  isAtNoSpace(await gate.waitUntilSafe());
 }
 
 test('a connection exposes no etcd3 client at run time either', () => {

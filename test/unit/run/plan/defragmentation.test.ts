@@ -81,7 +81,7 @@ const NONE: Quota = { kind: 'none' };
 /** Decides about a member with these sizes in MiB. */
 function decide(size: number, inUse: number, quota = KNOWN, env: Environment = {}, cluster = {}) {
   const member = fakeMember('a', { status: { dbSize: size * MIB, dbSizeInUse: inUse * MIB } });
-  return decideMember(member, { quotas: { [member.id]: quota }, ...cluster }, loadPolicy(env));
+  return decideMember(member, { alarms: [], quotas: { [member.id]: quota }, ...cluster }, loadPolicy(env));
 }
 
 test('a member is defragmented from a threshold on, and the reason has the figure and the threshold', (t) => {
@@ -123,7 +123,7 @@ function decideMeasured(
   const member = fakeMember('a', { status: { dbSize: size * MIB, dbSizeInUse: inUse * MIB } });
   return decideMember(
     member,
-    { quotas: { [member.id]: quota }, ...cluster },
+    { alarms: [], quotas: { [member.id]: quota }, ...cluster },
     loadPolicy(env),
     expected * MIB,
   );
@@ -238,7 +238,7 @@ function decideOnDisk(owner: string, freeMib: number, inUse = 100) {
   const disk = { memberId: toMemberId(owner), folder: '/data', device: 1, free: freeMib * MIB };
   return decide(200, inUse, KNOWN, {}, { disk });
 }
-const decideOn = (member: Member) => decideMember(member, { quotas: {} }, loadPolicy());
+const decideOn = (member: Member) => decideMember(member, { alarms: [], quotas: {} }, loadPolicy());
 
 test('a member must vote, respond, and have free disk space for its live data plus 15 %', (t) =>
   assertDecisions(t, {
