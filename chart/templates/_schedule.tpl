@@ -163,6 +163,17 @@ for "" and @every.
 {{- end }}
 {{- end }}
 
+{{/* The shortest time between two minutes of a schedule, in seconds: at most an hour, and never more than between two starts. */}}
+{{- define "etcd-upkeep.shortestGapSeconds" -}}
+{{- $gap := 3600 }}
+{{- if hasPrefix "@every" . }}{{ $gap = include "etcd-upkeep.toSeconds" . | min $gap }}{{ end }}
+{{- $minutes := (include "etcd-upkeep.parseSchedule" . | fromJson).minutes }}
+{{- range $one := $minutes }}
+{{- range $minutes }}{{ with mod (add 60 (sub . $one)) 60 }}{{ $gap = min $gap (mul 60 .) }}{{ end }}{{ end }}
+{{- end }}
+{{- $gap }}
+{{- end }}
+
 {{/*
 The longest gap between two days of a schedule, over four years. Takes the fields for day, month and weekday. As in Kubernetes,
 a date has to match only one of day and weekday if both are restricted.

@@ -18,6 +18,24 @@ With guard.requests, the operator chooses the requests instead, and the priority
 {{- else if hasPrefix "system-" .Values.priorityClassName }}
 {{- $_ := unset $pod "priorityClassName" }}
 {{- end }}
+{{- /*
+While etcd is nearly full, a check stays until the next one is due. It does not with a volume that only one node may be able to
+mount, because it would keep runs, backups and drills on other nodes from that volume.
+*/}}
+{{- $stay := include "etcd-upkeep.shortestGapSeconds" .Derived.schedules.guard | int64 }}
+{{- $sharedClaim := ternary (include "etcd-upkeep.claimName" .) "" (has "ReadWriteMany" .Values.backup.persistence.accessModes) }}
+{{- range $pod.volumes }}
+{{- $isShared := pick . "hostPath" "nfs" "emptyDir" "secret" "configMap" "projected" "downwardAPI" "csi" "ephemeral" "image" }}
+{{- if not (or $isShared (and .persistentVolumeClaim (eq .persistentVolumeClaim.claimName $sharedClaim))) }}{{ $stay = 0 }}{{ end }}
+{{- end }}
+{{- if $stay }}
+{{- $container := first $pod.containers }}
+{{- $name := dict "fieldRef" (dict "fieldPath" "metadata.labels['batch.kubernetes.io/job-name']") }}
+{{- $_ := set $container "env" (append $container.env (dict "name" "ETCD_UPKEEP_JOB" "valueFrom" $name)) }}
+{{- $_ := set $container "args" (list "guard" (printf "--stay=%ds" $stay) (printf "--job=%s/$(ETCD_UPKEEP_JOB)" .Release.Namespace)) }}
+{{- /* A rescue at the end of the stay gets the full time of a run. */}}
+{{- $_ := set $job "activeDeadlineSeconds" (add $job.activeDeadlineSeconds $stay | min 2147483647) }}
+{{- end }}
 {{- if .Values.hostNetwork }}
 {{- /*
 One check per node, or they would use up its pod slots. With the hash, a stuck check does not block one with corrected values.

@@ -1,11 +1,11 @@
-import { defineCommand, RUN_FLAGS } from '../cli/command.ts';
+import { ArgumentError, defineCommand, RUN_FLAGS } from '../cli/command.ts';
 import { ETCD_EXIT_CODES, RUN_EXIT_CODES } from '../cli/help.ts';
 import { EXIT } from '../errors.ts';
 import { runGuard } from '../guard/loop.ts';
 
 export const command = defineCommand({
   summary: 'start a run only if a database is nearly full',
-  synopsis: '[--every TIME]',
+  synopsis: '[--every TIME] [--stay TIME [--job NAMESPACE/NAME]]',
   help: `Reads the same variables as a run.
 - Below GUARD_QUOTA_USAGE (default: DEFRAG_QUOTA_USAGE) it writes one log line.
 - Above it, a run normally starts if it may free space. The exceptions include
@@ -15,6 +15,12 @@ export const command = defineCommand({
 For all rules, see "The guard" in the manual's operations.md.`,
   options: {
     every: { type: 'string', value: 'TIME', help: 'keep checking, and wait TIME between checks' },
+    stay: {
+      type: 'string',
+      value: 'TIME',
+      help: 'keep checking for TIME, but only while etcd is nearly full',
+    },
+    job: { type: 'string', value: 'NAMESPACE/NAME', help: 'the Kubernetes Job of a check that stays' },
   },
   flags: RUN_FLAGS,
   reportsErrorsOnStdout: true,
@@ -24,6 +30,11 @@ For all rules, see "The guard" in the manual's operations.md.`,
     [EXIT.ok]: 'a run succeeded, or none was started; etcd can still be nearly full',
     [EXIT.partial]: 'a run was incomplete, or NOSPACE remains and another run would not help',
   },
-  parse: ({ readDuration }) => ({ everyMs: readDuration('every') }),
-  run: ({ everyMs }, context) => runGuard(everyMs, context),
+  parse({ readDuration, values: { job } }) {
+    const stayMs = readDuration('stay');
+    if (job !== undefined && (stayMs === undefined || !job.includes('/')))
+      throw new ArgumentError('--job needs --stay, and a value of the form NAMESPACE/NAME');
+    return { everyMs: readDuration('every'), stayMs, job };
+  },
+  run: runGuard,
 });

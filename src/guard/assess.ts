@@ -14,6 +14,7 @@ import { explainBelowThreshold, hasPassedDefragUsage, type RescueDecision } from
 import type { PastBackup } from './estimate.ts';
 import { examineMember } from './examine.ts';
 import type { WarningFigures } from './metrics.ts';
+import type { SteadyFacts } from './steady.ts';
 
 /** The timeout for the store: a run that follows reports what is wrong with it. */
 const STORE_TIMEOUT_MS = 30_000;
@@ -37,7 +38,7 @@ export interface RescueAssessment extends Pick<RescueDecision, 'lacksGain' | 're
  */
 export async function assessRescue(
   config: Config,
-  seen: FullestMember,
+  seen: Pick<SteadyFacts, 'fullest' | 'grownUsage'>,
   log: Log,
   signal: AbortSignal,
 ): Promise<RescueAssessment> {
@@ -46,7 +47,7 @@ export async function assessRescue(
     consistencyCheck: false,
     dataDir: undefined,
   });
-  const fullest = findFullestMember(cluster, config) ?? seen;
+  const fullest = findFullestMember(cluster, config) ?? seen.fullest;
   if (fullest.usage < config.guard.quotaUsage)
     return { kind: 'quiet', reason: explainBelowThreshold(fullest, config.guard.quotaUsage) };
   const now = new Date();
@@ -71,6 +72,7 @@ export async function assessRescue(
     connection,
     cluster: await addTimeline(cluster, client, config, signal),
     fullest,
+    grownUsage: seen.grownUsage,
     config,
     past: newest,
     sinceRescueMs: lastRescue && now.getTime() - lastRescue.getTime(),

@@ -3,6 +3,7 @@ import { EXIT } from '../errors.ts';
 import { MINUTE_MS } from '../util/async.ts';
 import type { CheckResult } from './check.ts';
 import { hasPassedDefragUsage, URGENT_USAGE } from './decide.ts';
+import { addGrowth } from './steady.ts';
 
 /** How often in GUARD_MIN_PAUSE to open the store while a database is above GUARD_QUOTA_USAGE and no run starts. */
 const ASSESSMENTS_PER_PAUSE = 6;
@@ -12,6 +13,8 @@ const FIRST_PAUSE_MS = 60_000;
 const DEFAULT_PAUSE_MS = 30 * MINUTE_MS;
 
 export const isRun = ({ kind }: CheckResult): boolean => kind === 'run' || kind === 'run-at-nospace';
+
+const addHalfOfRoom = (usage: number): number => Math.max((usage + 1) / 2, addGrowth(usage));
 
 /**
  * Delays the next assessment after one that started no run, and the next run after one that failed or had to be repeated at once.
@@ -27,6 +30,14 @@ export class Backoff {
   /** The lowest usage since the last assessment. */
   private lowestUsage = 0;
   private reassessUsage = Infinity;
+  private lowestSinceRun = Infinity;
+  private hasAssessed = false;
+  private readonly hasTimer: boolean;
+
+  /** Without a timer, only growth repeats an assessment. That suits a check that stays, because the next Job assesses again. */
+  constructor({ hasTimer } = { hasTimer: true }) {
+    this.hasTimer = hasTimer;
+  }
 
   get isActive(): boolean {
     return performance.now() < this.until;
@@ -34,6 +45,11 @@ export class Backoff {
 
   get blocksNoSpace(): boolean {
     return this.isActive && !this.hadBackup;
+  }
+
+  /** The usage from which the file has grown since the last run, or since the first check. */
+  findGrownUsage(usage: number): number {
+    return addGrowth(Math.min(usage, this.lowestSinceRun));
   }
 
   mayAssess(usage: number, config: Config): boolean {
@@ -44,6 +60,7 @@ export class Backoff {
     if (hasPassedDefragUsage(config, this.lowestUsage, usage)) return true;
     if (this.isActive && (!isUrgent || now - this.ranAt < DEFAULT_PAUSE_MS)) return false;
     if (usage >= this.reassessUsage) return true;
+    if (!this.hasTimer) return !this.hasAssessed || usage >= addHalfOfRoom(this.lowestUsage);
     return now - this.assessedAt >= Math.min(minPauseMs, DEFAULT_PAUSE_MS) / ASSESSMENTS_PER_PAUSE;
   }
 
@@ -51,8 +68,11 @@ export class Backoff {
     const { kind, exitCode, usage = Infinity, reassessUsage = Infinity } = outcome;
     // A run that only compacts leaves the file as large as it was. As after a warning, only growth makes the next assessment urgent.
     const keepsSize = kind === 'assessed' || (reassessUsage < Infinity && exitCode === EXIT.ok);
-    if (kind === 'assessed' || isRun(outcome) || usage < this.lowestUsage) this.lowestUsage = usage;
-    if (kind === 'assessed' || isRun(outcome)) this.reassessUsage = reassessUsage;
+    const isAssessment = kind === 'assessed' || isRun(outcome);
+    this.hasAssessed ||= isAssessment;
+    if (isAssessment || usage < this.lowestUsage) this.lowestUsage = usage;
+    if (isAssessment) this.reassessUsage = reassessUsage;
+    if (isRun(outcome) || usage < this.lowestSinceRun) this.lowestSinceRun = usage;
     if (keepsSize) this.assessedAt = performance.now();
     else if (kind === 'run') this.assessedAt = -Infinity;
     if (isRun(outcome)) this.ranAt = performance.now();

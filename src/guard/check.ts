@@ -1,6 +1,7 @@
 import type { CommandContext } from '../cli/output.ts';
 import type { Config, Configuration } from '../config/config.ts';
 import { type Diagnostic, EXIT, withCode } from '../errors.ts';
+import { isAtNoSpace } from '../etcd/alarms.ts';
 import type { RoleLock } from '../etcd/lock/role-lock.ts';
 import type { Logger } from '../log.ts';
 import type { FullestMember } from '../run/plan/quota.ts';
@@ -17,7 +18,7 @@ import {
   toStillFullNotice,
   toWarningNotice,
 } from './notices.ts';
-import { type ClusterProbe, findEmptyPrefixes } from './probe.ts';
+import { type ClusterProbe, findEmptyPrefixes, lacksKey } from './probe.ts';
 
 /** A configuration without problems. */
 type Ready = Extract<Configuration, { ok: true }>;
@@ -39,6 +40,14 @@ export interface CheckResult {
   notice?: Notice;
 }
 
+/** What the probe at the start of a check has shown. */
+export interface ProbeFacts extends Pick<ClusterProbe, 'clusterId'> {
+  /** Whether NOSPACE is on, or a file has reached GUARD_QUOTA_USAGE. */
+  isNearlyFull: boolean;
+  /** Whether NOSPACE is on in the etcd that stores this check's Job. */
+  blocksJobs: boolean;
+}
+
 /** Logs what a check found, and why nothing was done. */
 export type LogFinding = (level: 'info' | 'warn', found: string, reason: string) => void;
 
@@ -46,11 +55,17 @@ interface CheckOptions {
   context: CommandContext;
   log: Logger;
   isLoop: boolean;
+  /** `NAMESPACE/NAME` of this check's Kubernetes Job. */
+  job: string | undefined;
+  /** Whether to check the names in GUARD_EXPENDABLE, for which etcd counts all of those objects. */
+  checksExpendable: boolean;
   logFinding: LogFinding;
   /** Logs a warning about the settings or the cluster. */
   logWarning: (warning: Diagnostic) => void;
   /** Whether to open the store if a database is above GUARD_QUOTA_USAGE. */
   mayAssess: (usage: number) => boolean;
+  /** From which usage the guard has seen the file grow; undefined if it checks only once. */
+  findGrownUsage: (usage: number) => number | undefined;
   /** Whether to start a run at NOSPACE; false for a while after a backup has failed. */
   mayRunAtNoSpace: boolean;
 }
@@ -64,21 +79,33 @@ const STILL_FULL: CheckResult = { kind: 'still-full', exitCode: EXIT.partial };
  * loaded only then.
  * @throws Failure `unreachable`, `configuration`; EtcdError
  */
-export async function checkAndAct(
-  given: Ready,
-  options: CheckOptions,
-): Promise<CheckResult & Pick<ClusterProbe, 'clusterId'>> {
+export async function checkAndAct(given: Ready, options: CheckOptions): Promise<CheckResult & ProbeFacts> {
   const { config } = given;
   const { signal } = options.context;
   const probe = await probeCurrentCluster(config.etcd, config.quotaBytes, signal);
   for (const found of probe.warnings) options.logWarning(found);
-  const warning = await checkExpendable(config, probe, signal);
+  const warning = options.checksExpendable ? await checkExpendable(config, probe, signal) : undefined;
   if (warning !== undefined) options.logWarning(warning);
   const warnings = [...config.warnings, ...(warning === undefined ? [] : [warning])];
   const configuration = { ...given, config: toRescueConfig({ ...config, warnings }) };
   const decision = decideOnProbe(probe, config);
   const usage = computeUsage(probe, config);
-  return { ...(await act(decision, configuration, options)), usage, clusterId: probe.clusterId };
+  const facts: ProbeFacts = {
+    clusterId: probe.clusterId,
+    isNearlyFull: isAtNoSpace(probe) || (!!usage && usage >= config.guard.quotaUsage),
+    blocksJobs: isAtNoSpace(probe) && (await storesJob(config, probe, options)),
+  };
+  return { ...(await act(decision, configuration, options)), usage, ...facts };
+}
+
+/** If another etcd is full, such as one for Events, Kubernetes still starts checks. */
+async function storesJob(
+  config: Config,
+  { endpoint }: ClusterProbe,
+  { job, context }: CheckOptions,
+): Promise<boolean> {
+  const target = { endpoint, settings: config.etcd, signal: context.signal };
+  return job !== undefined && !(await lacksKey(target, `${config.objectPrefix}jobs/${job}`));
 }
 
 /** A misspelled name in GUARD_EXPENDABLE would otherwise show only when the cluster is full. @returns a warning */
@@ -148,7 +175,8 @@ async function actNearQuota(
   const { config } = configuration;
   const { context, log, logFinding } = options;
   const { assessRescue } = await import('./assess.ts');
-  const { kind, reason, reassessUsage, ...found } = await assessRescue(config, fullest, log, context.signal);
+  const seen = { fullest, grownUsage: options.findGrownUsage(fullest.usage) };
+  const { kind, reason, reassessUsage, ...found } = await assessRescue(config, seen, log, context.signal);
   if (kind === 'run' || kind === 'compact') {
     const defrag = { ...config.defrag, isWithheld: kind === 'compact' };
     const report = await rescue({ ...configuration, config: { ...config, defrag } }, options, reason);

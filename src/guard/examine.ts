@@ -6,7 +6,6 @@ import { getPrefixEnd } from '../etcd/client/keys.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
 import { explainDisabledDefrag, listSettingAdvice } from '../run/plan/advice.ts';
 import { createPlan, type Plan } from '../run/plan/plan.ts';
-import type { FullestMember } from '../run/plan/quota.ts';
 import { OWN_PREFIX } from '../util/etcd-keys.ts';
 import { type Cause, findCause } from './cause.ts';
 import { takeCensus } from './census.ts';
@@ -15,17 +14,16 @@ import { estimateSpace, type PastBackup, type Revisions } from './estimate.ts';
 import { measureGrowth } from './growth.ts';
 import { estimatePackingGain, estimateRefilledBytes, isCleanedUp } from './refill.ts';
 import { sampleKeys } from './sample.ts';
+import type { SteadyFacts } from './steady.ts';
 import { findTopResource } from './top-resource.ts';
 
-interface Examination {
+interface Examination extends SteadyFacts {
   /** To the fullest member. */
   connection: Connection;
   cluster: ClusterStatus;
-  fullest: FullestMember;
   config: Config;
   past: PastBackup | undefined;
   sinceRescueMs?: number | undefined;
-  now: Date;
   /** Gets whatever fails, or does not fit into the limits. The decision is then made without that part. */
   onError: (error: unknown, leftOut: string) => undefined;
 }
@@ -36,7 +34,7 @@ const FREE_PAGES = 'the free pages of the file';
 
 /** Reads the fullest member to decide whether a run helps. A warning comes with its cause. */
 export async function examineMember(examination: Examination): Promise<RescueDecision & { cause?: Cause }> {
-  const { connection, cluster, fullest, config, past, sinceRescueMs, now, onError } = examination;
+  const { connection, cluster, fullest, grownUsage, config, past, sinceRescueMs, now, onError } = examination;
   const { objectPrefix } = config;
   const { status } = fullest;
   const reader = new KeyReader(connection, { timeLimitMs: TIME_LIMIT_MS });
@@ -51,6 +49,7 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   const decide = (estimate: Estimate): RescueDecision =>
     decideRescue(cluster, config, plan.problems, {
       fullest,
+      grownUsage,
       estimate: { ...estimate, packingGain },
       now,
       sinceRescueMs,

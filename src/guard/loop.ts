@@ -9,18 +9,31 @@ import { checkAndAct, type LogFinding } from './check.ts';
 import { type CheckFigures, sendCheck } from './metrics.ts';
 import { type Notice, toErrorNotice } from './notices.ts';
 import type { GuardNotifier } from './notifier.ts';
+import { computeTimeLeft, Stay } from './stay.ts';
 
 /** How often the log says the same again, which shows that the process is still checking. */
 const REPEAT_LOG_MS = HOUR_MS;
 /** How often the metrics of a check are sent if they have not changed. */
 const REPEAT_METRICS_MS = 5 * 60_000;
+/** The pause of `--stay` without `--every`. */
+const STAY_EVERY_MS = 15_000;
+
+interface GuardArguments {
+  everyMs: number | undefined;
+  stayMs: number | undefined;
+  /** `NAMESPACE/NAME` of the Kubernetes Job that has started this process. */
+  job: string | undefined;
+}
 
 /**
- * Checks once or, with `everyMs`, until a signal ends the process. Each check reads the variables and their files again:
- * kubeadm renews certificates.
- * @returns the exit code of the only check, or of the signal
+ * Checks once; with `stayMs`, while etcd is nearly full; or with only `everyMs`, until a signal ends the process. Each check reads
+ * the variables and their files again: kubeadm renews certificates.
+ * @returns the exit code of the only check, of the stay, or of the signal
  */
-export async function runGuard(everyMs: number | undefined, given: CommandContext): Promise<number> {
+export async function runGuard(
+  { everyMs, stayMs, job }: GuardArguments,
+  given: CommandContext,
+): Promise<number> {
   const { signal } = given;
   // A rescue copies nothing, so a mistake in the settings of the second store must not prevent it.
   const env = Object.fromEntries(
@@ -28,22 +41,34 @@ export async function runGuard(everyMs: number | undefined, given: CommandContex
   );
   const first = readConfiguration(env);
   const log = createLog(first.reporting, given);
-  const isLoop = everyMs !== undefined && first.ok;
-  const check = createCheck(log, isLoop);
-  if (!isLoop) return check(first, { ...given, env });
-  log.info({ everyMs }, 'looking until a signal comes');
-  while (!signal.aborted) {
+  const isLoop = everyMs !== undefined && stayMs === undefined && first.ok;
+  // A dry run frees nothing, however long it watches.
+  const mayStay = stayMs !== undefined && first.ok && !first.config.dryRun;
+  const stay = mayStay ? new Stay(computeTimeLeft(stayMs, job, new Date())) : undefined;
+  const check = createCheck(log, { isLoop, stay, job });
+  if (!isLoop && !stay) return check(first, { ...given, env });
+  if (isLoop) log.info({ everyMs }, 'looking until a signal comes');
+  const pauseMs = everyMs ?? STAY_EVERY_MS;
+  for (let count = 0; !signal.aborted; count += 1) {
     // Keys that were renewed are secrets, too.
     await check(readConfiguration(env), { ...given, env, redactor: createEnvironmentRedactor(env) });
+    if (stay?.isOver) return stay.exitCode;
+    if (stay && count === 0) log.info({ everyMs: pauseMs }, 'watching until the next check is due');
     // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
     collectGarbage();
-    await pause(everyMs, signal).catch(() => undefined); // only the signal ends it
+    await pause(stay?.limitPause(pauseMs) ?? pauseMs, signal).catch(() => undefined); // only the signal ends it
   }
   return toExitCode(signal.reason);
 }
 
+interface Mode extends Pick<GuardArguments, 'job'> {
+  /** Whether only a signal ends the process. */
+  isLoop: boolean;
+  stay: Stay | undefined;
+}
+
 /** Returns a function that checks the cluster, and reports to the log and the sinks what is new since its earlier calls. */
-function createCheck(log: Logger, isLoop: boolean) {
+function createCheck(log: Logger, { isLoop, stay, job }: Mode) {
   let isNewFinding = detectChanges(REPEAT_LOG_MS);
   const warningDetectors = new Map<string, (warning: string) => boolean>();
   const isNewResult = detectChanges(REPEAT_METRICS_MS);
@@ -55,7 +80,7 @@ function createCheck(log: Logger, isLoop: boolean) {
     warningDetectors.set(warning.message, isNew);
     if (isNew(warning.message)) logWarning(log, warning);
   };
-  const backoff = new Backoff();
+  const backoff = new Backoff({ hasTimer: stay === undefined });
   let clusterId: string | undefined;
   let notifier: GuardNotifier | undefined;
 
@@ -71,9 +96,12 @@ function createCheck(log: Logger, isLoop: boolean) {
         context,
         log,
         isLoop,
+        job,
+        checksExpendable: !stay?.hasBegun,
         logFinding,
         logWarning: logNewWarning,
         mayAssess: (usage) => backoff.mayAssess(usage, configuration.config),
+        findGrownUsage: (usage) => (isLoop || stay ? backoff.findGrownUsage(usage) : undefined),
         mayRunAtNoSpace: !backoff.blocksNoSpace,
       });
       ({ clusterId, notice } = result);
@@ -81,10 +109,14 @@ function createCheck(log: Logger, isLoop: boolean) {
       figures = { isOk: kind !== 'unknown-quota', usage: isRun(result) ? undefined : usage, warning };
       if (isRun(result)) isNewFinding = detectChanges(REPEAT_LOG_MS); // log the first finding after a run, even if it is a repeat
       backoff.record(result, minPauseMs);
+      stay?.record(result);
       return result.exitCode;
     } catch (error) {
-      if (!signal.aborted) notice = toErrorNotice(error);
-      if (!isLoop || isBug(error)) throw error;
+      // If the error lasts, the next Job reports it.
+      const isLeftToNextJob = stay?.hasBegun && !stay.isLastPod;
+      if (!signal.aborted && !isLeftToNextJob) notice = toErrorNotice(error);
+      if (!(isLoop || stay?.hasBegun) || isBug(error)) throw error;
+      stay?.recordError();
       // etcd restarts, and certificates are being renewed: the next check may work.
       if (!signal.aborted) logFinding('warn', 'could not look at the cluster', formatError(error));
       return toExitCode(error);

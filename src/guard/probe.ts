@@ -140,6 +140,13 @@ export async function findEmptyPrefixes(
   return prefixes.filter((_, index) => counts?.[index] === '0');
 }
 
+/** False if etcd does not respond. */
+export async function lacksKey(target: MemberTarget, key: string): Promise<boolean> {
+  const range = encodeMessage({ 1: key, 7: true, 9: true });
+  const response = await withSession(target, (session) => session.call(RANGE, range)).catch(ignoreEtcdError);
+  return response?.getSigned(4) === '0';
+}
+
 const withStatus = (member: ListedMember, status: MemberStatus | undefined): Member =>
   status === undefined ? member : { ...member, status };
 

@@ -12,8 +12,14 @@ import { formatMebibytes } from '../util/format.ts';
 /** A steady file varies by less than this part of its quota. */
 const GROWTH = 0.02;
 
+/** The usage at which a file has grown noticeably: by 1 % of its quota, or by a quarter of the room if that is less. */
+export const addGrowth = (usage: number): number =>
+  usage + (usage < 1 ? Math.min(0.01, (1 - usage) / 4) : 0.01);
+
 export interface SteadyFacts {
   fullest: FullestMember;
+  /** From this usage, the guard has seen the file grow. A single check cannot see that, so it compacts to be safe. */
+  grownUsage?: number | undefined;
   now: Date;
 }
 
@@ -40,7 +46,7 @@ type SteadyDecision = { reason: string; reassessUsage: number } & (
 export function decideOnSteadyFile(
   cluster: ClusterStatus,
   policy: Policy,
-  { fullest, now }: SteadyFacts,
+  { fullest, grownUsage = 0, now }: SteadyFacts,
   { total, compactable, history }: Gain,
   freed: string,
 ): SteadyDecision | undefined {
@@ -58,8 +64,12 @@ export function decideOnSteadyFile(
     (neededBytes - total) / 3,
     history < room ? (room - history) / 2 : Infinity,
   );
-  const reassessUsage = usage + Math.min(GROWTH, toNextDecision / quotaBytes);
-  if (history >= room && compactable >= policy.defrag.minReclaimBytes) {
+  const isWorthCompacting = history >= room && compactable >= policy.defrag.minReclaimBytes;
+  const waitsForGrowth = isWorthCompacting && usage < grownUsage;
+  const reassessUsage = waitsForGrowth
+    ? grownUsage
+    : Math.max(addGrowth(usage), usage + Math.min(GROWTH, toNextDecision / quotaBytes));
+  if (isWorthCompacting && !waitsForGrowth) {
     const sizes = `about ${formatMebibytes(history)} of history leave ${formatMebibytes(room)} for writes`;
     const reason = `${formatQuotaUsage(fullest)}, and ${sizes}. The run only compacts, because of the 24-hour rule`;
     return { kind: 'compact', reason, reassessUsage };
