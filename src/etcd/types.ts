@@ -65,6 +65,9 @@ export interface Alarm {
   type: 'NOSPACE' | 'CORRUPT';
 }
 
+/** After this many commits, a member's size in use leaves out the pages that a compaction has freed. An idle member makes none. */
+export const COMMITS_UNTIL_FREE = 3;
+
 /** etcd's default quota. */
 export const DEFAULT_QUOTA_BYTES = 2 * 2 ** 30;
 

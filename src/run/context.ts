@@ -24,10 +24,8 @@ export interface RunContext {
   redact: (text: string) => string;
   /** True if `guard` started this run, and not a schedule or a person. */
   isRescue: boolean;
-  /** True if that was `guard --every`, as in the static pod. */
+  /** True if that was `guard --every` without `--stay`, as in the static pod. */
   isGuardLoop?: boolean;
-  /** True for the second run of a process, after NOSPACE has begun during the first. */
-  isRepeat?: boolean;
   /** The lock that `guard` has taken for this run at NOSPACE. */
   roleLock?: RoleLock | undefined;
 }

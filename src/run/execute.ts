@@ -14,9 +14,8 @@ import { notify } from '../sinks/notify.ts';
 import { createMonotonicClock, withAbort } from '../util/async.ts';
 import type { RunContext } from './context.ts';
 import { BACKUP_METRICS, RUN_METRICS } from './metrics.ts';
-import { hasMetNoSpace, toNotification, writeTerminationMessage } from './notification.ts';
+import { toNotification, writeTerminationMessage } from './notification.ts';
 import { RunRecorder } from './recorder.ts';
-import { needsSecondRun } from './repeat.ts';
 import { buildReport, type Report } from './report.ts';
 import { runJob } from './run.ts';
 import { RunView } from './view.ts';
@@ -31,7 +30,7 @@ const BACKUP_REPORTER = {
 };
 
 /** Who started the run. */
-type Origin = Pick<RunContext, 'isRescue' | 'isGuardLoop' | 'isRepeat' | 'roleLock'>;
+type Origin = Pick<RunContext, 'isRescue' | 'isGuardLoop' | 'roleLock'>;
 
 /** Runs once for a command, with a log of its own. @returns the exit code */
 export async function runOnce(configuration: Configuration, context: CommandContext): Promise<number> {
@@ -40,10 +39,7 @@ export async function runOnce(configuration: Configuration, context: CommandCont
   return (await runAndReport(configuration, context, log, { isRescue: false })).exitCode;
 }
 
-/**
- * Runs the job, sends the report to the sinks, and logs it. The sinks also get the report of a wrong configuration.
- * If NOSPACE has begun during the run, it runs once more. The log then has both reports, and the sinks get the second.
- */
+/** Runs the job, sends the report to the sinks, and logs it. The sinks also get the report of a wrong configuration. */
 export async function runAndReport(
   configuration: Configuration,
   context: CommandContext,
@@ -62,25 +58,19 @@ export async function runAndReport(
   const onAbort = (): void => log.warn('ending the run');
   signal.addEventListener('abort', onAbort);
   if (clusterName !== undefined) recorder.record({ cluster: { name: clusterName } });
-  if (origin.isRepeat) recorder.record({ isRepeat: true });
   const stepLog = isBrief ? view.wrapLog(log) : log;
   const runContext = { version, log: stepLog, recorder, signal, holder, redact: redactor.text, ...origin };
   await runConfigured(configuration, runContext);
 
   const finishedAt = clock();
   const readReport = (): Report => buildReport(recorder.state, finishedAt, redactor.data);
-  if (origin.isRepeat && !hasMetNoSpace(readReport()))
-    recorder.warnAndLog('etcd-nospace', 'the cluster refused writes until the first run disarmed NOSPACE');
   const sent = readReport();
   const reporter = isBackupOnly ? BACKUP_REPORTER : RUN_REPORTER;
-  const isRepeated = configuration.ok && needsSecondRun(configuration.config, runContext);
   const failures = await Promise.all([
     // If a rescue finds another run in progress, that run reports.
-    isRepeated || (origin.isRescue && sent.exitCode === EXIT.locked)
-      ? []
-      : notifySinks(sent, reporter, sinks, signal),
+    origin.isRescue && sent.exitCode === EXIT.locked ? [] : notifySinks(sent, reporter, sinks, signal),
     // The guard sends the notification of a rescue, because it knows whether that is a repeat.
-    isRepeated || origin.isRescue ? [] : notify(toNotification(sent, reporter.command), sinks, context),
+    origin.isRescue ? [] : notify(toNotification(sent, reporter.command), sinks, context),
   ]);
   for (const failure of failures.flat()) recorder.warnAndLog(failure.code, failure.message);
   signal.removeEventListener('abort', onAbort);
@@ -95,9 +85,7 @@ export async function runAndReport(
   const written = writeTerminationMessage(report, terminationLog);
   // The report's log line has all of it.
   await withAbort(written, AbortSignal.timeout(SINK_TIMEOUT_MS)).catch(() => undefined);
-  if (!isRepeated) return report;
-  log.warn('NOSPACE began during the run, running once more');
-  return runAndReport(configuration, context, log, { ...origin, isRepeat: true });
+  return report;
 }
 
 async function runConfigured(configuration: Configuration, context: RunContext): Promise<void> {

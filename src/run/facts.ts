@@ -63,6 +63,7 @@ export function collectFacts(state: RunState, finishedAt: Date) {
     /** How the members' data was compared. */
     compared: state.clusterStatus && summarizeComparison(state.clusterStatus),
     backup: state.backup,
+    firstBackup: state.firstBackup,
     backupOfOtherRun: state.backupOfOtherRun,
     /** Newest first. Like a failed `copy`, they change neither outcome nor exit code. */
     suspectedLosses: state.suspectedLosses?.map((loss) => ({

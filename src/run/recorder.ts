@@ -16,6 +16,7 @@ import {
   type StepResult,
   type UnreportedStep,
 } from './plan/steps.ts';
+import { mergePasses, toSecondPass } from './repeat.ts';
 import {
   createRunState,
   type MemberOutcome,
@@ -188,6 +189,17 @@ export class RunRecorder {
       finish({ status: isRefused ? 'refused' : 'failed', code, reason });
       throw error;
     }
+  }
+
+  /** Runs the second pass over the steps, and combines its results with those of the first. */
+  async repeat(work: () => Promise<void>): Promise<void> {
+    const first = this.#state;
+    this.#state = toSecondPass(first);
+    this.#log?.warn('NOSPACE began during the run, running once more');
+    await work();
+    this.#state = mergePasses(first, this.#state);
+    if (!this.#state.warnings.some(({ code }) => code === 'etcd-nospace'))
+      this.warnAndLog('etcd-nospace', 'the cluster refused writes during this run');
   }
 
   /** Runs a step if the plan decided so, and otherwise records the reason. */

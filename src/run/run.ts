@@ -9,7 +9,7 @@ import { decideCompactionNow } from './plan/compact.ts';
 import type { ChangingStep } from './plan/steps.ts';
 import { Planner } from './planner.ts';
 import { previewRun } from './preview.ts';
-import { needsSecondRun } from './repeat.ts';
+import { needsRepeat } from './repeat.ts';
 import { warnOfSmallStore } from './space/warn.ts';
 import { backUp } from './steps/backup.ts';
 import { compact, compactEveryMember } from './steps/compact.ts';
@@ -29,13 +29,13 @@ export async function runJob(config: Config, context: RunContext): Promise<void>
   await runWithLock(config, context).catch((error: unknown) => recorder.recordError(error));
   warnIfStillFull(config, context);
   // The lock is released by now: neither the cluster nor another run waits for the second store.
-  if (config.backup.copy && !needsSecondRun(config, context)) {
+  if (config.backup.copy) {
     const { copyToSecondStore } = await import('./steps/copy.ts');
     await recorder.runUnreported('copy', () => copyToSecondStore(config, context));
   }
 }
 
-/** Inspects, plans and locks the cluster, and runs the other steps. A step that throws ends the run, and the lock is released. */
+/** Inspects, plans and locks the cluster, and runs the other steps. A step that throws ends its pass. */
 async function runWithLock(config: Config, context: RunContext): Promise<void> {
   const { recorder, signal } = context;
   const inspected = await recorder.runStep('inspect', () => inspectCluster(config, context));
@@ -47,16 +47,27 @@ async function runWithLock(config: Config, context: RunContext): Promise<void> {
     return await warnOfSmallStore({ store, config, cluster: inspected.cluster, recorder });
   }
 
-  let planner = new Planner(client, inspected.cluster, config, recorder);
+  const first = new Planner(client, inspected.cluster, config, recorder);
   const { lock, hasWaited } = await recorder.runStep('lock', () => lockCluster(client, config, context));
   if (lock === undefined) return; // The run that holds the lock has stored the backup.
+  const planAgain = async (): Promise<Planner> =>
+    new Planner(client, await readCluster(config, client, signal), config, recorder);
+  const runPass = async (getPlanner: () => Planner | Promise<Planner>): Promise<void> => {
+    try {
+      const planner = await getPlanner();
+      const store = await openStore(config.backup.store, clusterName, signal);
+      await runSteps(followPlan(planner, { ...context, config, client, clusterName, lock, store }));
+    } catch (error) {
+      recorder.recordError(error);
+    }
+    await recordFinalSizes(client, context);
+  };
   try {
     // If another run was in progress, it may have changed the cluster.
-    if (hasWaited) planner = new Planner(client, await readCluster(config, client, signal), config, recorder);
-    const store = await openStore(config.backup.store, clusterName, signal);
-    await runSteps(followPlan(planner, { ...context, config, client, clusterName, lock, store }));
+    await runPass(hasWaited ? planAgain : () => first);
+    if (!signal.aborted && needsRepeat(recorder.state, config))
+      await recorder.repeat(() => runPass(planAgain));
   } finally {
-    await recordFinalSizes(client, context);
     await lock.release();
   }
 }

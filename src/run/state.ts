@@ -17,6 +17,10 @@ export interface RunState extends StepResults {
   dryRun: boolean;
   /** True for the command `backup`. */
   isBackupOnly?: boolean;
+  /** True if the steps were repeated, because NOSPACE began during the run. */
+  isRepeated?: boolean;
+  /** The backup of the first pass, if the second one has taken another. */
+  firstBackup?: BackupReport;
   /** The steps that a dry run would do. */
   plannedSteps?: readonly StepName[];
   /** Those of `plannedSteps` that depend on a measurement, or on how much space the earlier ones free. */
@@ -40,8 +44,6 @@ export interface RunState extends StepResults {
 /** The results that steps record. */
 export interface StepResults {
   cluster?: { name: string; id?: string };
-  /** True for the second run of a process. */
-  isRepeat?: boolean;
   backup?: BackupReport;
   /** The backup of the lock's holder, for which the command `backup` took none. */
   backupOfOtherRun?: Pick<Manifest, 'name' | 'finishedAt'>;
@@ -59,13 +61,13 @@ export interface StepResults {
   /** The last revision for which etcd has confirmed a compaction by this run. */
   compactedTo?: number;
   /** Set if the backup might not have fitted into the store. */
-  room?: Room;
+  room?: Room | undefined;
   /** Set if a shared disk has no room for all backups. `wanted` is 0 if the rules keep all. `isNew` is true once a week. */
   limitedBySpace?: { backups: number; wanted: number; isNew: boolean };
   /** The objects that were deleted because live data filled the quota. */
   deleted?: readonly DeletedObjects[];
   /** The time that is left for further measurements of the size after a defragmentation; 0 after a failed one. */
-  measuringLeftMs?: number;
+  measuringLeftMs?: number | undefined;
   leaderTransfer?: LeaderTransfer;
   /** The members after the last change, if they could be read again. */
   membersAfter?: readonly Member[];

@@ -74,7 +74,7 @@ export function summarizeRun(report: RunFacts, state: RunState): string {
   const count = warnings.length === 0 ? '' : `; ${pluralize(warnings.length, 'warning')}`;
   const example =
     named === undefined ? '' : `${warnings.length > 1 ? ', including' : ''}: ${toClause(named, MAX_DETAIL)}`;
-  const repeat = state.isRepeat ? '; this is a second run, because NOSPACE began during the first' : '';
+  const repeat = state.isRepeated ? '; NOSPACE began during the run, so it started its steps again' : '';
   return `${result}${copyClause}${repeat}${describeGrownFiles(state)}${lossClause}${count}${example}`.replace(
     /\.?$/,
     '.',

@@ -156,10 +156,11 @@ const formatSize = (sizes: Sizes | undefined, which: keyof Sizes): string =>
   sizes === undefined ? '-' : formatMebibytes(sizes[which]);
 
 function listDetails(report: Report): string[] {
-  const { backup, copy, leaderTransfer, usage, objects, forecast } = report;
+  const { firstBackup, backup, copy, leaderTransfer, usage, objects, forecast } = report;
   const lines = [
-    backup &&
-      `backup ${backup.node ? `${backup.node}:${backup.hostPath}` : `${backup.store}/${backup.name}`}`,
+    ...[firstBackup, backup].map(
+      (one) => one && `backup ${one.node ? `${one.node}:${one.hostPath}` : `${one.store}/${one.name}`}`,
+    ),
     copy?.status === 'done'
       ? `copy in ${copy.store}${copy.unencrypted ? `: ${copy.reason}` : ''}`
       : undefined,

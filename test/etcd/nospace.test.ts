@@ -86,14 +86,13 @@ describe('NOSPACE', () => {
     await assertUnlocked(cluster);
   });
 
-  test('a database that fills up during the backup is freed by a second run in the same process', async () => {
+  test('a database that fills up during the backup is freed after a second backup', async () => {
     await using proxied = await startProxiedCluster({ quotaBytes: QUOTA });
     const { cluster } = proxied;
     beforeFirst(proxied, 'Maintenance/Snapshot', () => fillWithHistory(cluster));
-    const result = await runJob(proxied.env(QUOTA_RULE_ONLY));
-    const first = Object(result.lines.find(hasMessage('report')));
-    assertSteps(first, { lock: 'done', disarm: ['refused', 'etcd-still-full'] });
-    assertSteps(assertRunEnded(result, 0, 'ok'), { disarm: 'done' });
+    const report = assertRunEnded(await runJob(proxied.env(QUOTA_RULE_ONLY)), 0, 'ok');
+    assertSteps(report, { lock: 'done', disarm: 'done' });
+    assert.ok(report.firstBackup);
     assert.match(await cluster.etcdctl('put', 'a', 'b'), /OK/);
   });
 

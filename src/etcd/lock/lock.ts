@@ -6,6 +6,7 @@ import type { OwnRole } from '../client/unguarded.ts';
 import type { ClusterClient } from '../cluster/discover.ts';
 import { tryEachVoter } from '../cluster/members.ts';
 import { accessDeniedError, EtcdError, type EtcdErrorCode, toEtcdError } from '../errors.ts';
+import { COMMITS_UNTIL_FREE } from '../types.ts';
 import type { LockIdentity } from './holder.ts';
 import {
   createLockKey,
@@ -165,11 +166,15 @@ export class Lock {
   }
 
   /**
-   * Makes every member commit a few times at NOSPACE, when no client can. A member counts the pages that a compaction has
-   * freed only two commits later.
+   * Makes every member commit `COMMITS_UNTIL_FREE` times at NOSPACE, when no client can.
+   * @throws Failure `step` if etcd does not respond
    */
   async refreshSizes(): Promise<void> {
-    for (let commit = 0; commit < 3; commit += 1) {
+    // If NOSPACE began during the run, the lock is a key, and only a role can be written.
+    await this.roleLock.ensure().catch((error: unknown) => {
+      throw uncheckedError(toEtcdError(error));
+    });
+    for (let commit = 0; commit < COMMITS_UNTIL_FREE; commit += 1) {
       await this.roleLock.renew();
       await pause(COMMIT_MS, this.options.signal);
     }

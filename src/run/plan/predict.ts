@@ -1,5 +1,11 @@
 import { listMessages, withCode } from '../../errors.ts';
-import { type ClusterStatus, formatMember, getVoters, type Member } from '../../etcd/types.ts';
+import {
+  type ClusterStatus,
+  COMMITS_UNTIL_FREE,
+  formatMember,
+  getVoters,
+  type Member,
+} from '../../etcd/types.ts';
 import { formatPercent } from '../../util/format.ts';
 import { hasRoom, mayShrinkWindow } from './compact.ts';
 import { type Decision, type Declined, type Policy, proceed, refuse, skip } from './decision.ts';
@@ -60,9 +66,6 @@ function predictCompaction(cluster: ClusterStatus, plan: Plan, policy: Policy): 
     ? skip('step-not-needed', `nothing new: revision ${plan.compactTarget} was already compacted`)
     : compact;
 }
-
-/** A member counts the pages that a compaction has freed only this many commits later. */
-const COMMITS_UNTIL_FREE = 3;
 
 /** Whether too little was written since the last compaction. The writes of a run's lock then change the sizes. */
 const hasStaleSizes = ({ revision, compactRevision = 0 }: ClusterStatus): boolean =>

@@ -138,7 +138,8 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
       ? withCode('backup-timeout', `it took longer than BACKUP_TIMEOUT (${timeoutMs / 1000} s)`)
       : toDiagnostic(error, 'store-failed');
     const why = code === 'store-full' ? (shortage ?? message) : message;
-    const changes = ['Nothing was changed in the cluster', ...describeRoom(run)].join('; ');
+    const since = run.recorder.state.isRepeated ? ' after that' : '';
+    const changes = [`Nothing was changed in the cluster${since}`, ...describeRoom(run)].join('; ');
     throw new Failure(
       'backup',
       // What is missing here is the store's directory or the unfinished upload, not a backup.

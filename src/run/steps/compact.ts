@@ -7,7 +7,14 @@ import { compactPhysically } from '../../etcd/cluster/changes.ts';
 import { toIdentity } from '../../etcd/cluster/discover.ts';
 import { awaitMember } from '../../etcd/cluster/members.ts';
 import { mayHaveBeenDone, toEtcdError } from '../../etcd/errors.ts';
-import { type ClusterStatus, formatMember, getVoters, isCurrent, type Member } from '../../etcd/types.ts';
+import {
+  type ClusterStatus,
+  COMMITS_UNTIL_FREE,
+  formatMember,
+  getVoters,
+  isCurrent,
+  type Member,
+} from '../../etcd/types.ts';
 import { commitsRepeatedCompaction } from '../../etcd/versions.ts';
 import type { Run } from '../context.ts';
 import type { BackupGuarantee, Gate } from '../gate.ts';
@@ -85,10 +92,9 @@ function findNewestCompactable(guarantee: BackupGuarantee, { revision }: Cluster
 }
 
 /**
- * Sends three compactions, each to every member before the next. A member counts a freed page as free only two commits
- * later, and an idle member makes none (under NOSPACE, no client can write). Every request commits; with only one, the sizes
- * would be old and no member would seem worth a defragmentation. A new revision makes etcd read all of its keys again, so
- * the same one is repeated where that is enough.
+ * Sends `COMMITS_UNTIL_FREE` compactions, each to every member before the next. Every request commits; with only one, the
+ * sizes would be old and no member would seem worth a defragmentation. A new revision makes etcd read all of its keys again,
+ * so the same one is repeated where that is enough.
  *
  * @returns whether this run compacted anything; false if every member had already deleted that history
  */
@@ -97,7 +103,9 @@ export async function compactEveryMember(run: Run, gate: Gate, target: number): 
   const canRepeat = getVoters(run.cluster).every(({ status }) =>
     commitsRepeatedCompaction(status?.version ?? ''),
   );
-  const revisions = canRepeat ? [target, target, target] : [target - 2, target - 1, target];
+  const revisions = Array.from({ length: COMMITS_UNTIL_FREE }, (_, index) =>
+    canRepeat ? target : target - index,
+  ).toReversed();
   for (const revision of revisions.filter((it) => it > 0)) {
     const permit = await gate.requestPermit();
     for (const member of getVoters(permit.cluster)) {

@@ -186,13 +186,9 @@ describe('live data that fills the quota', () => {
     );
     beforeFirst(proxied, 'KV/Compact', () => fillWithLiveData(proxied.cluster, EVENTS));
     const env = proxied.env({ ...QUOTA_RULE_ONLY, GUARD_QUOTA_USAGE: '0.5', GUARD_EXPENDABLE: 'events' });
-    const result = await runJob(env, { args });
-    const second = assertRunEnded(result, 0, 'ok');
-    const first = Object(result.lines.find(({ msg }) => msg === 'report'));
-    assertSteps(first, { backup: 'done', compact: 'done', disarm: 'refused' });
-    assert.equal(first.deleted, undefined);
-    assert.ok(Number(second.deleted?.[0]?.count) > 0);
-    const saved = second.usage?.resources.find(({ resource }) => resource === 'events')?.keys;
-    assert.equal(saved, (await listKeys(proxied, EVENTS)).length + Number(second.deleted?.[0]?.count));
+    const { firstBackup, deleted, usage } = assertRunEnded(await runJob(env, { args }), 0, 'ok');
+    assert.ok(firstBackup && Number(deleted?.[0]?.count) > 0);
+    const saved = usage?.resources.find(({ resource }) => resource === 'events')?.keys;
+    assert.equal(saved, (await listKeys(proxied, EVENTS)).length + Number(deleted?.[0]?.count));
   });
 });
