@@ -155,16 +155,24 @@ export function adviseOnFullMember(
       : undefined,
     explainDisabledDefrag(cluster, config)?.remedy,
     mayGrow ? NO_DEFRAG : undefined,
-    describeExcess(full, Math.max(status.dbSize, status.dbSizeInUse + returningBytes)),
+    // History that a setting keeps is already in use.
+    describeExcess(full, keepsHistory ? 0 : returningBytes, usage?.total.liveBytes ?? 0),
     isTooFullToDisarm(status.dbSize, { kind: 'known', bytes: quotaBytes }) ? THEN_DISARM : undefined,
   ]
     .filter((sentence) => sentence !== undefined)
     .join('. ');
 }
 
-/** @param expectedBytes the size of the file when its history has returned */
-function describeExcess({ status, quotaBytes }: FullMember, expectedBytes: number): string | undefined {
-  const excess = expectedBytes - TARGET_USAGE * quotaBytes;
+/** Includes the history that returns, unless even deleting all `liveBytes` would not make room for it. */
+function describeExcess(
+  { status, quotaBytes }: FullMember,
+  returningBytes: number,
+  liveBytes: number,
+): string | undefined {
+  const targetBytes = TARGET_USAGE * quotaBytes;
+  const withHistory = status.dbSizeInUse + returningBytes;
+  const expectedBytes = Math.max(status.dbSize, withHistory - targetBytes < liveBytes ? withHistory : 0);
+  const excess = expectedBytes - targetBytes;
   if (excess <= 0) return undefined;
   const growth = expectedBytes - status.dbSize;
   const history =

@@ -13,6 +13,8 @@ const toFileBytes = ({ database, usage }: Counted, valueBytes: number): number =
 
 /** New revisions leave pages partly empty, so they can take this many times their bytes, even if the live data is packed better. */
 const HISTORY_OVERHEAD = 1.5;
+/** Two full databases can differ by this factor in the bytes of their values. */
+const SIZE_TOLERANCE = 1.05;
 
 /**
  * The history that returns after a run at NOSPACE has removed it: two of kube-apiserver's compaction intervals. 0 if it is unknown.
@@ -20,11 +22,17 @@ const HISTORY_OVERHEAD = 1.5;
  */
 export function estimateReturningHistory(cluster: ClusterStatus, backups: readonly Counted[]): number {
   const interval = getKubeApiserverWindow(cluster);
+  const newest = backups[0]?.usage?.total;
   for (const backup of backups) {
-    const { revisions = 0, keys = 0, historyBytes = 0 } = backup.usage?.total ?? {};
+    const total = backup.usage?.total;
+    if (newest === undefined || total === undefined) continue;
+    const { revisions, keys, historyBytes, liveBytes } = total;
     const { deletedBytes = 0 } = backup.usage ?? {};
     // The history of a cleanup does not return.
     if (revisions - keys <= interval / 2 || deletedBytes > historyBytes / 2) continue;
+    // Nor does that of a flood. If clients still wrote it, etcd would have been full before it had the present live data.
+    const capacity = SIZE_TOLERANCE * Math.max(getTotalBytes(total), getTotalBytes(newest));
+    if (historyBytes > liveBytes || newest.liveBytes + historyBytes > capacity) continue;
     const fileBytes = Math.max(toFileBytes(backup, historyBytes), HISTORY_OVERHEAD * historyBytes);
     return 2 * fileBytes * Math.min(1, interval / (revisions - keys));
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { test } from 'node:test';
 import { fill, fillWithLiveData } from '../../support/etcd/fill.ts';
-import { raiseQuota } from '../../support/etcd/nearly-full.ts';
+import { floodUntilFull, raiseQuota } from '../../support/etcd/nearly-full.ts';
 import { QUOTA, type SteadyCluster, startSteadyCluster } from '../../support/etcd/steady.ts';
 import { isNearlyFullWarning } from '../../support/run/log-lines.ts';
 import { getReport } from '../../support/run/report.ts';
@@ -50,6 +50,19 @@ test('after deleting what the file has to shrink by, NOSPACE does not return', a
   t.diagnostic(`the run ends at ${after.toFixed(1)}; ${sentence}; then steady at ${usage.toFixed(1)}`);
   assert.ok(usage > 85 && usage < 91);
 });
+
+for (const live of [20, 84])
+  test(`the history of an earlier flood on live data of ${live} is not part of that amount`, async (t) => {
+    await using steady = await startSteadyCluster({ live });
+    await steady.passIntervals(2, 2);
+    await floodUntilFull(steady.cluster);
+    assert.equal((await steady.start('run')).code, 0);
+    await fillWithLiveData(steady.cluster, PREFIX);
+    const { stdout, after } = await steady.start('run');
+    const [sentence, mib] = /has to shrink by ([\d.]+) MiB[^"]*/.exec(stdout) ?? assert.fail(stdout);
+    t.diagnostic(`the run ends at ${after.toFixed(1)}; ${sentence}`);
+    assert.ok(Number(mib) * MIB < ((after - 85) * QUOTA) / 100, sentence);
+  });
 
 test('the advice at NOSPACE names the run that must follow a higher quota', async () => {
   await using steady = await startSteadyCluster({ live: 95 });
