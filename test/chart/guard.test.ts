@@ -22,7 +22,7 @@ const REQUIRED = 'requiredDuringSchedulingIgnoredDuringExecution';
 const findGuard = (manifests: Manifest[]) => getCronJob(manifests, 'guard').spec;
 const getNames = (manifests: Manifest[]) => manifests.filter(isCronJob).map(({ metadata }) => metadata.name);
 
-test("the guard exists by default, and its Jobs differ from a run's only in the command, the priority and the anti-affinity", async () => {
+test("the guard exists by default, and its Jobs differ from a run's only in the command, the deadline, the priority and the anti-affinity", async () => {
   const manifests = await render();
   const { jobTemplate, ...guard } = findGuard(manifests);
   const run = getCronJob(manifests).spec;
@@ -40,9 +40,11 @@ test("the guard exists by default, and its Jobs differ from a run's only in the 
   );
   const { template, ...job } = jobTemplate.spec;
   const { template: ofRun, ...jobOfRun } = run.jobTemplate.spec;
-  assert.deepEqual(job, { ...jobOfRun, ttlSecondsAfterFinished: 1800 });
-  const [{ env }] = template.spec.containers;
-  const container = { ...ofRun.spec.containers[0], args: ['guard'], env };
+  const activeDeadlineSeconds = Object(jobOfRun).activeDeadlineSeconds + 600;
+  assert.deepEqual(job, { ...jobOfRun, activeDeadlineSeconds, ttlSecondsAfterFinished: 1800 });
+  const [{ args, env }] = template.spec.containers;
+  assert.deepEqual(args?.slice(0, 2), ['guard', '--stay=600s']);
+  const container = { ...ofRun.spec.containers[0], args, env };
   const matchLabels = { [HASH]: template.metadata.labels[HASH] };
   const podAntiAffinity = {
     [REQUIRED]: [{ topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels } }],
@@ -78,6 +80,44 @@ test('the guard exists without backups, and shares the PVC of the runs', async (
   assert.deepEqual(getNames(await render({ values: without })), ['etcd-upkeep', 'etcd-upkeep-guard']);
   const manifests = await render({ file: join(CHART, 'presets/external.yaml') });
   assert.match(JSON.stringify(findGuard(manifests)), /"claimName":"etcd-upkeep-backups"/);
+});
+
+const readStay = (manifests: Manifest[]) => getPod(manifests, 'guard').containers[0].args?.[1];
+
+test('a check stays for the shortest interval of its schedule, and at most an hour', async () => {
+  const stays = {
+    '* * * * *': 60,
+    '*/7 * * * *': 240,
+    '5,50 9-17 * * 1-5': 900,
+    '@every 90s': 90,
+    '@every 6h': 3600,
+    '@daily': 3600,
+  };
+  const rendered = await renderEach(Object.keys(stays).map((schedule) => ({ guard: { schedule } })));
+  assert.deepEqual(
+    rendered.map(readStay),
+    Object.values(stays).map((seconds) => `--stay=${seconds}s`),
+  );
+});
+
+const mount = (source: object) => ({
+  extraVolumes: [{ name: 'more', ...source }],
+  extraVolumeMounts: [{ name: 'more', mountPath: '/more' }],
+});
+
+test('a check does not stay with a volume that may be attached to only one node', async () => {
+  const shared = { backup: { persistence: { enabled: true, accessModes: ['ReadWriteMany'] } } };
+  const exclusive = [
+    { backup: { persistence: { enabled: true } } },
+    { backup: { persistence: { enabled: true, existingClaim: 'mine' } } },
+    { ...shared, ...mount({ persistentVolumeClaim: { claimName: 'other' } }) },
+    mount({ iscsi: { targetPortal: '192.0.2.1', iqn: 'iqn.2001-04.com.example:disk', lun: 0 } }),
+  ];
+  const others = [shared, mount({ nfs: { server: '192.0.2.1', path: '/' } }), mount({ emptyDir: {} })];
+  assert.deepEqual((await renderEach([...exclusive, ...others])).map(readStay), [
+    ...exclusive.map(() => undefined),
+    ...others.map(() => '--stay=600s'),
+  ]);
 });
 
 /** DEFRAG_MOVE_LEADER of the run, the guard's CronJob and the static pod. */

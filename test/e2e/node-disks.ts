@@ -15,11 +15,13 @@ import { losePower, waitForApiServers } from './accident.ts';
 import { connectTo, initNode, installKubeadm, joinNode } from './kubeadm-nodes.ts';
 import { install } from './release.ts';
 
-/** Starts three kubeadm nodes with the chart, and an operator's shell with the plugin and recover.sh. */
-export async function startNodeDisks(stack: AsyncDisposableStack, values: object) {
+/** Starts kubeadm nodes with the chart, and an operator's shell with the plugin and recover.sh. */
+export async function startNodeDisks(stack: AsyncDisposableStack, values: object, size = 3) {
   const network = stack.use(await startNetwork());
   const first = stack.use(await installKubeadm(network, 1));
-  const others = [stack.use(await installKubeadm(network, 2)), stack.use(await installKubeadm(network, 3))];
+  const others = [];
+  for (let number = 2; number <= size; number += 1)
+    others.push(stack.use(await installKubeadm(network, number)));
   await initNode(first);
   for (const host of others) await joinNode(host, first);
   const hosts = [first, ...others];

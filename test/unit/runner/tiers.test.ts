@@ -57,7 +57,11 @@ test('each file that starts three control planes runs alone', async () => {
   const heavy: string[] = [];
   for await (const file of glob('test/e2e/*.test.ts', { cwd: REPOSITORY })) {
     const text = await readFile(join(REPOSITORY, file), 'utf8');
-    if (/startControlPlane\(network, \{ size: 3|install(Kubeadm|K3s)\(network, 3|startNodeDisks\(/.test(text))
+    if (
+      /startControlPlane\(network, \{ size: 3|install(Kubeadm|K3s)\(network, 3|startNodeDisks\(|startSmallQuota\(.*, 3\)/.test(
+        text,
+      )
+    )
       heavy.push(file);
   }
   assert.deepEqual(heavy.toSorted(), TIERS.e2e.alone);

@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict';
+import { writeFile } from 'node:fs/promises';
+import { describe, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { startAfterNight, watchBurst } from '../../support/etcd/burst.ts';
+import { deleteAll, fillWithLiveData } from '../../support/etcd/fill.ts';
+import { addHistory } from '../../support/etcd/nearly-full.ts';
+import { startNearlyFullMember } from '../../support/etcd/stay.ts';
+import { runJob, startJob } from '../../support/process/run-job.ts';
+import { hasMessage, isNearlyFullWarning } from '../../support/run/log-lines.ts';
+
+// All sizes are percent of the quota.
+
+const isWatching = hasMessage('watching until the next check is due');
+const isStillFull = hasMessage('etcd is full, and another run would not help');
+
+/** The Job that a CronJob would have created for an hour ago. */
+const OVERDUE_JOB = `kube-system/etcd-upkeep-guard-${Math.floor(Date.now() / 60_000) - 60}`;
+const OVERDUE = ['guard', '--stay=10m', '--every=200ms', `--job=${OVERDUE_JOB}`];
+
+describe('when a check leaves', { concurrency: 2 }, () => {
+  test('a check does not stay if the next one is already due, or in a dry run', async () => {
+    await using etcd = await startNearlyFullMember();
+    const late = await runJob(etcd.env, { args: OVERDUE });
+    const dry = await runJob(etcd.env, { args: ['guard', '--stay=1h', '--dry-run'] });
+    for (const { code, lines } of [late, dry])
+      assert.deepEqual([code, lines.filter(isNearlyFullWarning).length], [0, 1]);
+  });
+
+  test('at NOSPACE, an overdue check stays only if this etcd stores its Job', async () => {
+    await using etcd = await startNearlyFullMember();
+    await etcd.cluster.etcdctl('put', `/registry/jobs/${OVERDUE_JOB}`, 'x');
+    await fillWithLiveData(etcd.cluster, '/filler/');
+    // The first rescue frees the history, so etcd is filled again.
+    await runJob(etcd.env, { args: ['guard'] });
+    await fillWithLiveData(etcd.cluster, '/filler/more/');
+    assert.equal((await runJob(etcd.env, { args: OVERDUE.with(3, `--job=other-${OVERDUE_JOB}`) })).code, 5);
+
+    await using job = await startJob(etcd.env, { args: OVERDUE });
+    await job.waitForLine(isStillFull);
+    await etcd.cluster.member(0).stop();
+    await job.waitForLine(hasMessage('could not look at the cluster'));
+    await etcd.cluster.member(0).start();
+    await deleteAll(etcd.cluster, '/filler/');
+    assert.equal((await job.finished).code, 0);
+    assert.equal(await etcd.cluster.etcdctl('alarm', 'list'), '');
+  });
+
+  test('only a failure of the first probe fails the check and posts to the chat', async () => {
+    await using etcd = await startNearlyFullMember();
+    const args = ['guard', '--stay=15s', '--every=200ms'];
+    await using job = await startJob(etcd.env, { args });
+    await job.waitForLine(isWatching);
+    etcd.hook.take();
+    await etcd.cluster.member(0).stop();
+    assert.deepEqual([(await job.finished).code, etcd.hook.take().length], [0, 0]);
+    assert.deepEqual([(await runJob(etcd.env, { args })).code, etcd.hook.take().length], [3, 1]);
+  });
+
+  test('after a failed backup, a check leaves with that exit code, so that its Job tries again', async () => {
+    await using steady = await startAfterNight(54);
+    await steady.write(30);
+    await steady.passIntervals(2, 0);
+    const BACKUP_STORE = `${steady.cluster.folder}/full`;
+    await writeFile(BACKUP_STORE, '');
+    const plain = await runJob({ ...steady.env, BACKUP_STORE }, { args: ['guard'] });
+    const { code, lines } = await runJob(
+      { ...steady.env, BACKUP_STORE },
+      { args: ['guard', '--stay=1h', '--every=200ms'] },
+    );
+    assert.deepEqual([plain.code, code, lines.filter(hasMessage('report')).length], [4, 4, 1]);
+  });
+
+  test('a check that is due stays while the file is about to reach its quota', async () => {
+    await using etcd = await startNearlyFullMember();
+    await using job = await startJob(etcd.env, { args: ['guard', '--stay=6s', '--every=6s'] });
+    await job.waitForLine(isWatching);
+    await addHistory(etcd.cluster, 0.89);
+    await sleep(7000);
+    job.kill('SIGTERM');
+    assert.equal((await job.finished).code, 143);
+  });
+});
+
+describe('a check that stays, on the day of a defragmentation', { concurrency: 3 }, () => {
+  test('it stops a burst that it meets early', async (t) => {
+    await using steady = await startAfterNight(72);
+    assert.equal((await watchBurst(t, steady, 28, 4)).isRefused, false);
+  });
+
+  for (const live of [20, 40, 60])
+    for (const store of ['other-node', 'store'])
+      test(`it stops a burst in its eighth minute, with live data at ${live} and the backups of ${store}`, async (t) => {
+        await using steady = await startAfterNight(live, store === 'store' ? 92 : undefined);
+        const BACKUP_STORE = `${steady.cluster.folder}/${store}`;
+        assert.equal((await watchBurst(t, steady, 100 - live, 7.4, { BACKUP_STORE })).isRefused, false);
+      });
+
+  test("it starts no run on a steady file at 93, also at the end of kube-apiserver's interval", async (t) => {
+    await using steady = await startAfterNight(83.5);
+    await steady.passIntervals(4, 4);
+    const backups = [];
+    for (let check = 0; check < 10; check += 1) {
+      await steady.write(3.6);
+      await using job = await startJob(steady.env, { args: ['guard', '--stay=12s', '--every=200ms'] });
+      await Promise.race([job.waitForLine(isWatching), job.finished]);
+      await steady.write(0.4);
+      await steady.compact();
+      await steady.passIntervals(1, 4);
+      const { code, lines, stdout } = await job.finished;
+      backups.push(lines.filter(hasMessage('report')).length);
+      assert.equal(code, 0, stdout);
+    }
+    t.diagnostic(`at ${(await steady.readUsage()).toFixed(1)}, backups: ${backups.join()}`);
+    assert.deepEqual(new Set(backups), new Set([0]));
+  });
+});
