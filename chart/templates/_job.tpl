@@ -32,6 +32,20 @@ template:
 {{- end }}
 {{- end }}
 
+{{/*
+How long a check of the guard stays while etcd is nearly full: until the next one is due. 0 with a volume that only one node may be
+able to mount, because the check would keep runs, backups and drills on other nodes from that volume.
+*/}}
+{{- define "etcd-upkeep.staySeconds" -}}
+{{- $stay := include "etcd-upkeep.shortestGapSeconds" .Derived.schedules.guard }}
+{{- $sharedClaim := ternary (include "etcd-upkeep.claimName" .) "" (has "ReadWriteMany" .Values.backup.persistence.accessModes) }}
+{{- range (include "etcd-upkeep.runPod" (dict "root" . "component" "guard") | fromYaml).volumes }}
+{{- $isShared := pick . "hostPath" "nfs" "emptyDir" "secret" "configMap" "projected" "downwardAPI" "csi" "ephemeral" "image" }}
+{{- if not (or $isShared (and .persistentVolumeClaim (eq .persistentVolumeClaim.claimName $sharedClaim))) }}{{ $stay = 0 }}{{ end }}
+{{- end }}
+{{- $stay }}
+{{- end }}
+
 {{/* The pod of a run (component ""), of "backup", "guard" or "test". Arguments: root, component. */}}
 {{- define "etcd-upkeep.runPod" -}}
 {{- with .root }}

@@ -76,8 +76,9 @@ That run takes no backup, and blocks all later runs. Replace the toleration with
 {{- /* Kubernetes can still start the guard's Jobs if another etcd is full, such as one for Events on another port. kOps uses 4001. */}}
 {{- $endpoints := dig "ETCDCTL_ENDPOINTS" (join "," .Values.etcd.endpoints) $extraEnv }}
 {{- $isOwnEtcd := and .Derived.usesNodeEtcd (regexMatch ":(2379|4001)\\b" $endpoints) }}
-{{- if and $isOwnEtcd (not .Values.guard.staticPod.enabled) }}
-{{- $lines = append $lines "On this cluster's own etcd, guard.expendable has no effect, because no Job can start while etcd is full. Set guard.staticPod.enabled to true." }}
+{{- $stays := and .Derived.hasGuard (include "etcd-upkeep.staySeconds" . | int64) }}
+{{- if and $isOwnEtcd (not $stays) (not .Values.guard.staticPod.enabled) }}
+{{- $lines = append $lines "On this cluster's own etcd, guard.expendable has no effect, because no Job can start while etcd is full, and with these values no check stays. Set guard.staticPod.enabled to true." }}
 {{- end }}
 {{- if not (or $backup.checkStructure (hasKey $extraEnv "BACKUP_CHECK_STRUCTURE")) }}
 {{- $lines = append $lines "guard.expendable has no effect, because backups do not measure the objects. Set backup.checkStructure to true." }}

@@ -18,16 +18,7 @@ With guard.requests, the operator chooses the requests instead, and the priority
 {{- else if hasPrefix "system-" .Values.priorityClassName }}
 {{- $_ := unset $pod "priorityClassName" }}
 {{- end }}
-{{- /*
-While etcd is nearly full, a check stays until the next one is due. It does not with a volume that only one node may be able to
-mount, because it would keep runs, backups and drills on other nodes from that volume.
-*/}}
-{{- $stay := include "etcd-upkeep.shortestGapSeconds" .Derived.schedules.guard | int64 }}
-{{- $sharedClaim := ternary (include "etcd-upkeep.claimName" .) "" (has "ReadWriteMany" .Values.backup.persistence.accessModes) }}
-{{- range $pod.volumes }}
-{{- $isShared := pick . "hostPath" "nfs" "emptyDir" "secret" "configMap" "projected" "downwardAPI" "csi" "ephemeral" "image" }}
-{{- if not (or $isShared (and .persistentVolumeClaim (eq .persistentVolumeClaim.claimName $sharedClaim))) }}{{ $stay = 0 }}{{ end }}
-{{- end }}
+{{- $stay := include "etcd-upkeep.staySeconds" . | int64 }}
 {{- if $stay }}
 {{- $container := first $pod.containers }}
 {{- $name := dict "fieldRef" (dict "fieldPath" "metadata.labels['batch.kubernetes.io/job-name']") }}
