@@ -50,13 +50,15 @@ export async function runGuard(
   if (isLoop) log.info({ everyMs }, 'looking until a signal comes');
   const pauseMs = everyMs ?? STAY_EVERY_MS;
   for (let count = 0; !signal.aborted; count += 1) {
+    // In a burst, an examination must not delay the probe that shows the growth.
+    const probeAt = performance.now() + pauseMs;
     // Keys that were renewed are secrets, too.
     await check(readConfiguration(env), { ...given, env, redactor: createEnvironmentRedactor(env) });
     if (stay?.isOver) return stay.exitCode;
     if (stay && count === 0) log.info({ everyMs: pauseMs }, 'watching until the next check is due');
     // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
     collectGarbage();
-    await pause(stay?.limitPause(pauseMs) ?? pauseMs, signal).catch(() => undefined); // only the signal ends it
+    await pause(stay?.computePause(probeAt) ?? pauseMs, signal).catch(() => undefined); // only the signal ends it
   }
   return toExitCode(signal.reason);
 }

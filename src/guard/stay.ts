@@ -59,9 +59,10 @@ export class Stay {
     return hasFailed || performance.now() >= this.#dueAt;
   }
 
-  /** Shortens the pause that would end after the next check is due. */
-  limitPause(everyMs: number): number {
-    return this.#isDue ? everyMs : Math.min(everyMs, Math.ceil(this.#dueAt - performance.now()));
+  /** The pause until `probeAt`, or until the next check is due if that is sooner. */
+  computePause(probeAt: number): number {
+    const until = this.#isDue ? probeAt : Math.min(probeAt, this.#dueAt);
+    return Math.max(0, Math.ceil(until - performance.now()));
   }
 
   record(result: CheckResult & ProbeFacts): void {
