@@ -179,7 +179,7 @@ backup:
     existingClaim: ""
     # -- Storage class. If empty, the cluster's default class is used. `-` means no class. Requires `enabled`.
     storageClass: ""
-    # -- PVC access modes
+    # -- PVC access modes. With `ReadWriteMany`, also for an `existingClaim`, the guard's checks can stay.
     accessModes:
       - ReadWriteOnce
     # -- PVC size. A PVC cannot shrink.
@@ -354,7 +354,8 @@ guard:
   # -- Start a run if etcd is nearly full. A second CronJob checks the quota usage. Within 24 hours of a defragmentation, it usually
   # only compacts or warns. Requires `compaction` or `defrag`. Without `defrag`, it starts no run before NOSPACE.
   enabled: true
-  # -- Cron schedule of the checks. If empty, every ten minutes. As a rough estimate, Kubernetes writes 120 kB to etcd for each
+  # -- Cron schedule of the checks. If empty, every ten minutes. While etcd is nearly full, a check stays until the next one is due, unless it mounts a ReadWriteOnce PVC.
+  # As a rough estimate, Kubernetes writes 120 kB to etcd for each
   # check, depending on its version and your values. Compaction removes nearly all of it. Each check mounts the PVC, if there is
   # one. If that is slow or costs money, check less often.
   schedule: ""
@@ -366,7 +367,7 @@ guard:
   # exceptions, see "The guard" in docs/operations.md.
   minPause: 30m
   # -- Resources that the guard may delete. If etcd is full, the guard deletes their oldest objects. Example: `[events]`.
-  # Requires `backup.checkStructure` and `compaction.shortenWhenFull`. On this cluster's own etcd, it also requires `staticPod.enabled`.
+  # Requires `backup.checkStructure` and `compaction.shortenWhenFull`.
   expendable: []
   # -- Successful checks to keep. Each one takes up space in etcd.
   successfulJobsHistoryLimit: 1
@@ -378,8 +379,8 @@ guard:
   # no pod. If set, a check has `priorityClassName`, and the default CPU and memory requests are 0. See docs/operations.md.
   requests: {}
   staticPod:
-    # -- Provide the guard as a static pod. The chart creates a ConfigMap with the manifest. A static pod can free space even if
-    # etcd is full. See docs/operations.md.
+    # -- Provide the guard as a static pod. The chart creates a ConfigMap with the manifest. It also ends NOSPACE that begins while
+    # no check is running. See docs/operations.md.
     enabled: false
     # -- Interval of its checks
     every: 30s

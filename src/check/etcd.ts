@@ -4,6 +4,7 @@ import { connect, type ConnectionOptions } from 'node:tls';
 import { RENEW } from '../config/certificates.ts';
 import type { Config } from '../config/config.ts';
 import { type Diagnostic, EXIT, Failure, formatError, listMessages, toExitCode } from '../errors.ts';
+import { isAtNoSpace } from '../etcd/alarms.ts';
 import { readLocalRange } from '../etcd/client/keys.ts';
 import { buildTlsOptions, extractIpAddress } from '../etcd/client/tls.ts';
 import { type ClusterClient, discover } from '../etcd/cluster/discover.ts';
@@ -12,7 +13,6 @@ import { accessDeniedError, toEtcdError } from '../etcd/errors.ts';
 import { type ClusterStatus, formatMember, getVoters, type Member } from '../etcd/types.ts';
 import { explainDisabledDefrag, listSettingAdvice } from '../run/plan/advice.ts';
 import { computeDiskReserve, listUndecided } from '../run/plan/defragment.ts';
-import { filterAlarms } from '../run/plan/health.ts';
 import { describeComparison } from '../run/plan/health.ts';
 import { describePause } from '../run/plan/pause.ts';
 import { createPlan, listAllWarnings } from '../run/plan/plan.ts';
@@ -156,7 +156,7 @@ function checkQuota(cluster: ClusterStatus, config: Config): Finding[] {
   const fullest = findFullestMember(cluster, config);
   const usage = fullest ? formatQuotaUsage(fullest) : 'no member reports a quota';
   // As in `status`, the alarm counts even if a run would disarm it.
-  if (filterAlarms(cluster, 'NOSPACE').length > 0) {
+  if (isAtNoSpace(cluster)) {
     const message = `NOSPACE is active: ${usage}. ${adviseOnRun(cluster, config)}`;
     return [failed('quota', 'etcd-nospace', message, EXIT.partial)];
   }

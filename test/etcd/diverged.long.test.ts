@@ -20,12 +20,12 @@ const ROUNDS = 200;
 
 /** Repeats an action until the result is disposed. Its errors count as part of the disturbance. */
 function repeat(action: () => Promise<unknown>) {
-  const state = { isRunning: true, count: 0 };
+  const state = { isRunning: true, count: 0, error: '' };
   const ended = (async () => {
     while (state.isRunning)
       await action().then(
         () => (state.count += 1),
-        () => sleep(50),
+        (error) => sleep(50, (state.error = String(error))),
       );
   })();
   return {
@@ -108,6 +108,7 @@ for (const version of ['3.4', '3.5', '3.6', '3.7'] as const)
   describe(`etcd ${version}`, { concurrency: 1 }, () => {
     test('a busy cluster shows a member that has lost 20 writes, before and after a compaction', async (t) => {
       await using cluster = await startCluster({ size: 3, version });
+      await fillRevisions(cluster, 1); // etcd 3.4 stores its index only with a key
       const odd = await pickFollower(cluster);
       await loseWrites(odd, () => fillRevisions(cluster, 20));
       await compactNow(cluster);
@@ -133,6 +134,7 @@ for (const version of ['3.4', '3.5', '3.6', '3.7'] as const)
           (round) => round >= ROUNDS || (round >= 20 && disturbance.state.count >= 2),
         );
         t.diagnostic(JSON.stringify({ ...results, disturbances: disturbance.state.count }));
+        assert.ok(disturbance.state.count > 0, disturbance.state.error);
         assert.ok(!Object.keys(results).some((result) => result.startsWith('mismatch')));
       });
   });

@@ -1,7 +1,7 @@
 import { formatRules, keepsAll } from '../../backup/retention.ts';
 import { type ClusterStatus, formatMember, getVoters, type Member } from '../../etcd/types.ts';
 import { type Decision, type Policy, proceed, refuse, skip } from './decision.ts';
-import { filterAlarms, listBackupDoubts } from './health.ts';
+import { listBackupDoubts, listCorruptAlarms } from './health.ts';
 
 export function decideBackup(cluster: ClusterStatus, { backup }: Pick<Policy, 'backup'>): Decision {
   if (!backup.enabled) return skip('step-disabled', 'BACKUP_ENABLED is false');
@@ -71,7 +71,7 @@ function compareRanks(a: readonly number[], b: readonly number[]): number {
 }
 
 const hasCorruptAlarm = ({ id }: Member, cluster: ClusterStatus): boolean =>
-  filterAlarms(cluster, 'CORRUPT').some(({ memberId }) => memberId === id);
+  listCorruptAlarms(cluster).some(({ memberId }) => memberId === id);
 
 const isDamaged = ({ id }: Member, { damaged }: ClusterStatus): boolean => damaged?.[id] !== undefined;
 

@@ -20,7 +20,7 @@ export function findDataProblems(cluster: ClusterStatus): Diagnostic[] {
         `the database of ${formatMemberById(cluster, id)} is damaged (${damage}). Do not restart it`,
       ),
     ),
-    ...filterAlarms(cluster, 'CORRUPT').map((alarm) =>
+    ...listCorruptAlarms(cluster).map((alarm) =>
       withCode('members-differ', describeCorruptAlarm(cluster, alarm)),
     ),
     ...(cluster.hashes.kind === 'mismatch' ? [withCode('members-differ', cluster.hashes.message)] : []),
@@ -49,7 +49,7 @@ export function listHealthWarnings(cluster: ClusterStatus): Diagnostic[] {
 export function listBackupDoubts(cluster: ClusterStatus): string[] {
   return [
     ...(cluster.leaderId === undefined ? ['the cluster has no leader'] : []),
-    ...(filterAlarms(cluster, 'CORRUPT').length > 0 ? ['there is a CORRUPT alarm'] : []),
+    ...(listCorruptAlarms(cluster).length > 0 ? ['there is a CORRUPT alarm'] : []),
     ...(cluster.hashes.kind === 'mismatch' ? ["the members' data differs"] : []),
     ...(cluster.damaged ? ["a member's database is damaged"] : []),
   ];
@@ -71,8 +71,8 @@ function describeCorruptAlarm(cluster: ClusterStatus, { memberId }: Alarm): stri
   return 'CORRUPT alarm: the members do not have the same data, and etcd does not report which one is wrong';
 }
 
-export const filterAlarms = (cluster: Pick<ClusterStatus, 'alarms'>, type: Alarm['type']): Alarm[] =>
-  cluster.alarms.filter((alarm) => alarm.type === type);
+export const listCorruptAlarms = ({ alarms }: Pick<ClusterStatus, 'alarms'>): Alarm[] =>
+  alarms.filter(({ type }) => type === 'CORRUPT');
 
 export function formatMemberById(cluster: Pick<ClusterStatus, 'members'>, memberId: string): string {
   const member = cluster.members.find(({ id }) => id === memberId);

@@ -11,7 +11,7 @@ import { hasRoom, mayShrinkWindow } from './compact.ts';
 import { type Decision, type Declined, type Policy, proceed, refuse, skip } from './decision.ts';
 import { decideMembers, listUndecided, NO_THRESHOLD } from './defragment.ts';
 import { computeWorstSize } from './expected-size.ts';
-import { filterAlarms } from './health.ts';
+import { listCorruptAlarms } from './health.ts';
 import { describePause } from './pause.ts';
 import type { Plan } from './plan.ts';
 import { getQuota, isTooFullToDisarm, MAX_USAGE } from './quota.ts';
@@ -50,7 +50,7 @@ export function expectsChange(cluster: ClusterStatus, plan: Plan, policy: Policy
 }
 
 const predictLock = (cluster: ClusterStatus): Outcome =>
-  cluster.leaderId === undefined || filterAlarms(cluster, 'CORRUPT').length > 0
+  cluster.leaderId === undefined || listCorruptAlarms(cluster).length > 0
     ? skip('lock-unavailable', 'the cluster refuses writes, so a run continues without a lock')
     : proceed('keeps other runs out');
 
