@@ -56,7 +56,7 @@ x-restricted: &restricted
 
 x-etcd-upkeep: &etcd-upkeep
   <<: *restricted
-  image: ${ETCD_UPKEEP_IMAGE:-localhost/etcd-upkeep/etcd-upkeep:0.6.0}
+  image: ${ETCD_UPKEEP_IMAGE:-localhost/etcd-upkeep/etcd-upkeep:0.6.1}
 
 x-etcd: &etcd
   <<: *restricted

@@ -18,7 +18,7 @@ spec:
           securityContext: { runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
           containers:
             - name: fleet
-              image: localhost/etcd-upkeep/etcd-upkeep:0.6.0
+              image: localhost/etcd-upkeep/etcd-upkeep:0.6.1
               imagePullPolicy: Never # for localhost/ only: remove this line if you use a registry
               args: [fleet, --max-age, 26h, --expect, "prod,edge"]
               env:

@@ -18,5 +18,5 @@ jobs:
       - uses: actions/checkout@v7
       - run: >-
           docker run --rm -e BACKUP_STORE -e AWS_REGION -e AWS_ACCESS_KEY_ID -e AWS_SECRET_ACCESS_KEY
-          -v "$PWD/clusters.txt:/clusters.txt:ro" localhost/etcd-upkeep/etcd-upkeep:0.6.0
+          -v "$PWD/clusters.txt:/clusters.txt:ro" localhost/etcd-upkeep/etcd-upkeep:0.6.1
           fleet --max-age 26h --expect-file /clusters.txt
