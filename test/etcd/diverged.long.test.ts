@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -98,6 +99,7 @@ const DISTURBANCES: Record<string, (cluster: Cluster) => Promise<unknown>> = {
       await waitUntil('the member is removed', async () => /not found/.test(await remove()));
       await member.kill();
       cluster.members.pop();
+      await rm(member.dataDir, { recursive: true }); // the next member gets this name
     }
   },
 };
