@@ -17,7 +17,7 @@ import {
 import { readCompactionHash } from './agreement.ts';
 import { type ClusterClient, toIdentity } from './discover.ts';
 import { compareByHashKV, findLowestRevision, groupByHash } from './hashkv.ts';
-import { compareRevisions } from './revisions.ts';
+import { findDivergence } from './revisions.ts';
 
 // Compares the data of the voting members. HashKV blocks a member's writes, for many seconds if its file is not in the page cache,
 // and it crashes a member whose file is damaged. So for a large database it is the last resort.
@@ -40,7 +40,7 @@ export async function compareQuickly(
   if (!consistencyCheck) return { kind: 'not-checked', message: 'CONSISTENCY_CHECK is false' };
   if (getVoters(membership).length === 1)
     return { kind: 'not-checked', message: 'there is only one voting member' };
-  const mismatch = await compareRevisions(client, membership, membership.compactRevision);
+  const mismatch = await findDivergence(client, membership, membership.compactRevision);
   if (mismatch !== undefined) return mismatch;
   const voters = listRespondingVoters(membership);
   if (voters.every(({ status }) => (status?.dbSizeInUse ?? 0) < SMALL_DATABASE_BYTES))

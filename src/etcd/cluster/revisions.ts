@@ -22,7 +22,7 @@ const ROUNDS = 8;
  * @param compactRevision the one that is expected
  * @returns undefined unless they differ
  */
-export async function compareRevisions(
+export async function findDivergence(
   client: ClusterClient,
   membership: Membership,
   compactRevision: number | undefined,
