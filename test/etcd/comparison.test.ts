@@ -232,20 +232,25 @@ test('at NOSPACE, a source that differs from the majority is not backed up', asy
 });
 
 test('at NOSPACE, a difference is not forgotten if the source fails during the backup', async () => {
-  const [odd = assert.fail(), source = assert.fail()] = await cluster.followers();
-  await using _ = await changeValue(odd);
-  const proxy = proxied.proxy(source.id);
-  proxy.before(SNAPSHOT, () => {
-    proxy.before('Maintenance/HashKV', () => 'cancel');
-    return 'cancel';
-  });
-  const run = await observe('run', { ...PROXIED, ...DEFRAGMENTS }, 5);
-  assertUnchanged(run, 'members-differ');
-  assertSteps(run.report, { backup: 'done', prune: 'refused' });
-  assert.notEqual(run.report.backup?.member.id, odd.id);
+  const followers = await cluster.followers();
+  for (const [odd = assert.fail(), source = assert.fail()] of [followers, followers.toReversed()]) {
+    await setAlarm(cluster, 'NOSPACE');
+    await using _ = await changeValue(odd);
+    const proxy = proxied.proxy(source.id);
+    proxy.before(SNAPSHOT, () => {
+      proxy.before('Maintenance/HashKV', () => 'cancel');
+      return 'cancel';
+    });
+    const run = await observe('run', { ...PROXIED, ...DEFRAGMENTS }, 5);
+    assertUnchanged(run, 'members-differ');
+    assertSteps(run.report, { backup: 'done', prune: 'refused' });
+    assert.notEqual(run.report.backup?.member.id, odd.id);
+    proxy.reset();
+  }
 });
 
 test('at NOSPACE, a hash that takes longer than BACKUP_TIMEOUT leaves the backup and the pruning their time', async () => {
+  await setAlarm(cluster, 'NOSPACE');
   proxied.proxy((await cluster.leader()).id).before('Maintenance/HashKV', () => sleep(11_000));
   const { report, method } = await observe('run', {
     ...PROXIED,
