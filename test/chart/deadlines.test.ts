@@ -28,9 +28,9 @@ async function renderSeconds(
 }
 
 const DEFAULTS = [
-  // One pair for the run, and one for the guard, which can become a run.
+  // One pair for the run, and one for the guard, which can stay for ten minutes, and then become a run.
   ['activeDeadlineSeconds: 21650', 'terminationGracePeriodSeconds: 60'],
-  ['startingDeadlineSeconds: 7200', 'activeDeadlineSeconds: 21650', 'terminationGracePeriodSeconds: 60'],
+  ['startingDeadlineSeconds: 7200', 'activeDeadlineSeconds: 22250', 'terminationGracePeriodSeconds: 60'],
   ['activeDeadlineSeconds: 7260', 'terminationGracePeriodSeconds: 10'],
   ['activeDeadlineSeconds: 3600'],
 ]
