@@ -9,9 +9,9 @@ A changed image alone is not refused, because an admission webhook can have chan
 {{- if and $dropped.lines (ne (include "etcd-upkeep.toInteger" .Values.confirmDroppedValues) $dropped.number) }}
 {{- /* The values of a subchart are below its alias. */}}
 {{- $key := append (.Template.BasePath | trimSuffix "/templates" | splitList "/charts/" | rest) "confirmDroppedValues" | join "." }}
-{{- fail (printf "\n\nNothing was changed, because with this upgrade %s\n%s\n%s"
+{{- fail (printf "\n\nNothing was changed. If you confirm this upgrade, %s\n%s\n%s"
   (include "etcd-upkeep.describeDroppedValues" (dict "root" . "dropped" $dropped))
-  "To keep the previous values, repeat the upgrade with --reset-then-reuse-values, or put them into your values file."
+  "To keep values that you have set before, use --reset-then-reuse-values, or put them into your values file."
   (printf "If you intend this change, add: --set %s=%s" $key $dropped.number)
 ) }}
 {{- end }}

@@ -100,7 +100,7 @@ async function assessStore(target: BackupTarget & { store: Store }): Promise<Bac
       : { reason: `none of this cluster in ${store.location}` },
     problems: [
       ...(await listAlarms(context, knowledge)).map((alarm) => describeAlarm(alarm, program)),
-      ...(emptied === undefined ? [] : [withCode('backups-lost', emptied)]),
+      ...(emptied === undefined ? [] : [withCode('backups-lost', `${emptied}. Then start a run`)]),
       ...(last && isOverdue(last.startedAt, limitMs, now.getTime())
         ? [describeOverdue(last, limitMs, isOnNodes && records.length === 0)]
         : []),

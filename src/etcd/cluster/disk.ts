@@ -90,7 +90,7 @@ async function measureWithoutWal(
   const why = error ? `Its WAL cannot be read (${formatError(error)})` : 'It has no WAL';
   return {
     disk: await measure({ memberId: findLocalMember(members), folder, isGuess }),
-    diskNote: `${why}, so the directory cannot lead to the other members if this one is down`,
+    diskNote: `${why}, so if this node's member is down, a run cannot find the others there. See docs/install.md#the-data-directory`,
   };
 }
 

@@ -88,7 +88,7 @@ async function predictWarning(target: Target, space: Space): Promise<Diagnostic 
   const result = soft && kept > 0 ? 'replace the oldest backups' : 'fail';
   return withCode(
     'store-full',
-    `${describeStore(target)} will fill up, and runs will then ${result}: it can keep ${pluralize(fitting, 'backup')}, but ` +
+    `${describeStore(target)} will fill up, and runs will then ${result}: it has room for ${pluralize(fitting, 'backup')}, but ` +
       `${describeRules(kept)} (${describeReserve(soft ?? hard)}). ${soft ? ON_SHARED_DISK : advise(target, space)}`,
   );
 }
@@ -100,7 +100,7 @@ function reportLimit(run: Target & Pick<Run, 'recorder'>, { free, backups }: Spa
   if (shared === undefined || (replaced === 0 && !isInReserve)) return false;
   const estimate = estimateKept(run.config.backup.keep);
   const wanted = estimate && Math.max(estimate, backups.length + replaced);
-  const state = isInReserve ? `only ${formatBytes(free)} are free` : 'it is full';
+  const state = isInReserve ? `${formatBytes(soft.bytes - free)} of the reserve are used` : 'it is full';
   run.recorder.record({ limitedBySpace: { backups: backups.length, wanted, isNew: shared.isNew } });
   run.recorder.warnFirst(
     'store-full',
