@@ -75,8 +75,11 @@ describe('when a check leaves', { concurrency: 2 }, () => {
     await using etcd = await startNearlyFullMember();
     await using job = await startJob(etcd.env, { args: ['guard', '--stay=6s', '--every=6s'] });
     await job.waitForLine(isWatching);
-    await addHistory(etcd.cluster, 0.89);
-    await sleep(7000);
+    // However long the writes take, the next probe is overdue and sees all of them.
+    job.kill('SIGSTOP');
+    await Promise.all([addHistory(etcd.cluster, 0.89), sleep(6000)]);
+    job.kill('SIGCONT');
+    await sleep(3000);
     job.kill('SIGTERM');
     assert.equal((await job.finished).code, 143);
   });
