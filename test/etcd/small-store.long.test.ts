@@ -8,6 +8,7 @@ import { setAlarm } from '../support/etcd/alarm.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
+import { shiftClock } from '../support/process/fake-clock.ts';
 import { assertCommandEnded, runCommand } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { assertRunEnded } from '../support/run/assertions.ts';
@@ -110,6 +111,34 @@ test("the guard's run does not advise on rules, because it does not know the sec
   const advice = warnings[warningCodes.indexOf('store-full')];
   assertMentions(advice, 'etcd-upkeep delete');
   assert.doesNotMatch(advice ?? '', /BACKUP_KEEP/);
+});
+
+test('rescue backups that fill the store go once they are a day old, but not the newest backup', async () => {
+  await using store = await createSmallStore({ BACKUP_KEEP_LAST: '2' });
+  for (let run = 0; run < 4; run += 1) {
+    await cluster.etcdctl('put', '/registry/a', String(run));
+    if (run >= 2) await setAlarm(cluster, 'NOSPACE');
+    assertCommandEnded(await runJob(store.env, { args: [run >= 2 ? 'guard' : 'run'] }), 0);
+  }
+  const before = await listInOrder(store);
+  await store.fail();
+  assert.deepEqual(await listInOrder(store), before);
+
+  const tomorrow = await shiftClock(1);
+  assertCommandEnded(await runJob({ ...store.env, ...tomorrow }, { args: ['check'] }), 0);
+  const { backup, steps } = await store.succeed(tomorrow);
+  assertMentions(steps.backup.reason, '1 old backup');
+  assert.deepEqual(await listInOrder(store), [before[1], backup?.name]);
+});
+
+test('a volume of its own keeps its only rescue backup, and those of the rules', async () => {
+  await using store = await createSmallStore();
+  await store.takeBackups(3);
+  await setAlarm(cluster, 'NOSPACE');
+  assertCommandEnded(await runJob(store.env, { args: ['guard'] }), 0);
+  const before = await listInOrder(store);
+  await store.fail(await shiftClock(2));
+  assert.deepEqual(await listInOrder(store), before);
 });
 
 test("the error's advice frees a full store of encrypted backups, and keeps the held and the newest one", async () => {

@@ -12,8 +12,8 @@ import { predictBackup, previewLosses, previewRetention } from '../preview.ts';
 import type { Room } from '../state.ts';
 import { measureIfTight, type Space, sumSizes, type Target } from './measure.ts';
 
-// Makes room for a backup in the first store. Any store is pruned in advance if its rules were lowered. On a disk that etcd or
-// kubelet shares, the new backup also replaces the oldest ones.
+// Makes room for a backup in the first store. Any store is pruned in advance if its rules were lowered, or rescues have filled it.
+// On a disk that etcd or kubelet shares, the new backup also replaces the oldest ones.
 
 /** The backup that retention treats as the run's own while old ones are deleted. Undefined if none may be deleted. */
 export function findNewestTrusted({ config, cluster }: Target, { backups: [newest] }: Space) {
@@ -23,7 +23,10 @@ export function findNewestTrusted({ config, cluster }: Target, { backups: [newes
   return isTrusted && decidePrune(cluster, { ...config, backup }).do ? newest : undefined;
 }
 
-/** What the previous run would have deleted with today's rules. Empty unless that makes enough room. */
+/**
+ * What the previous run would have deleted with today's rules, and if necessary the rescue backups that have expired since.
+ * Those would otherwise wait for a backup that they leave no room for. Empty unless that makes enough room.
+ */
 async function selectSurplus(target: Target, space: Space, own: string): Promise<CatalogEntry[]> {
   const { config, losses } = target;
   // A new backup matters more than one whose hold has ended.
@@ -33,7 +36,11 @@ async function selectSurplus(target: Target, space: Space, own: string): Promise
   const older = new Set(space.backups.slice(1).map(({ name }) => name));
   // The new backup has yet to be compared with the baseline.
   const surplus = remove.filter(({ name }) => older.has(name) && name !== losses?.baseline);
-  return space.free + sumSizes(surplus) >= space.hard.bytes + space.nextAtMost ? surplus : [];
+  const missing = space.hard.bytes + space.nextAtMost - space.free - sumSizes(surplus);
+  if (missing <= 0) return surplus;
+  const replaceable = await listReplaceable(target, space, [own, space.entries[0]?.name]);
+  const rescues = replaceable.filter(({ name }) => !older.has(name));
+  return sumSizes(rescues) >= missing ? [...surplus, ...takeFirst(rescues, missing)] : [];
 }
 
 type Replaceable = CatalogEntry & { isKeptByRules: boolean };
