@@ -197,14 +197,13 @@ volumes:
 
 {{/* The common fields of the containers with the image of etcd-upkeep. */}}
 {{- define "etcd-upkeep.scratchUpkeepFields" -}}
-image: {{ include "etcd-upkeep.image" . | quote }}
-imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{ include "etcd-upkeep.imageFields" (dict "root" .) }}
 {{ include "etcd-upkeep.scratchFields" . }}
 {{- end }}
 
 {{/* The common fields of the containers with the image of etcd. */}}
 {{- define "etcd-upkeep.scratchEtcdFields" -}}
-image: {{ include "etcd-upkeep.resolveImage" (dict "root" . "image" .Values.drill.image) | quote }}
+{{ include "etcd-upkeep.imageFields" (dict "root" . "image" .Values.drill.image) }}
 {{ include "etcd-upkeep.scratchFields" . }}
 volumeMounts:
   - { name: drill, mountPath: /drill }
@@ -265,7 +264,7 @@ Arguments: root, credentials.
     - { name: encryption-config, mountPath: /encryption, readOnly: true }
     {{- end }}
 - name: kube-apiserver
-  image: {{ include "etcd-upkeep.resolveImage" (dict "root" . "image" $image) | quote }}
+  {{- include "etcd-upkeep.imageFields" (dict "root" . "image" $image) | nindent 2 }}
   restartPolicy: Always # a sidecar without a probe: the last container waits for it, and reports its errors
   command:
     # kube-apiserver cannot log to a file, so its image contains go-runner for that.

@@ -71,8 +71,7 @@ priorityClassName: {{ . | quote }}
 {{- end }}
 containers:
   - name: etcd-upkeep
-    image: {{ include "etcd-upkeep.image" . | quote }}
-    imagePullPolicy: {{ .Values.image.pullPolicy }}
+    {{- include "etcd-upkeep.imageFields" (dict "root" .) | nindent 4 }}
     {{- with $.component }}
     args: [{{ ternary "check" . (eq . "test") }}]
     {{- end }}

@@ -131,11 +131,18 @@ affinity:
 {{- end }}
 
 {{/*
+The image and pull policy of a container. Arguments: root, and image if that is not etcd-upkeep.
 containerd pulls a missing localhost/NAME from whatever listens on the node's ports 443 and 80, such as an ingress controller, and
 does not verify TLS. With a port, the name is that of a registry that someone has chosen.
 */}}
-{{- define "etcd-upkeep.pullPolicy" -}}
-{{- .Values.image.pullPolicy | default (include "etcd-upkeep.image" . | hasPrefix "localhost/" | ternary "Never" "IfNotPresent") }}
+{{- define "etcd-upkeep.imageFields" -}}
+{{- $image := include "etcd-upkeep.image" .root }}
+{{- if .image }}{{ $image = include "etcd-upkeep.resolveImage" . }}{{ end }}
+{{- $isLocal := hasPrefix "localhost/" $image -}}
+image: {{ $image | quote }}
+{{- if or $isLocal (not .image) }}
+imagePullPolicy: {{ .root.Values.image.pullPolicy | default (ternary "Never" "IfNotPresent" $isLocal) }}
+{{- end }}
 {{- end }}
 
 {{/*

@@ -11,7 +11,6 @@ first template does the work, because Helm gives all of them the same context.
 {{- $_ := set . "Derived" (dict "defaults" (deepCopy $defaults)) }}
 {{- include "etcd-upkeep.applyDefaults" (dict "values" .Values "defaults" $defaults) }}
 {{- include "etcd-upkeep.normalizeSpellings" .Values }}
-{{- $_ := include "etcd-upkeep.pullPolicy" . | set .Values.image "pullPolicy" }}
 {{- include "etcd-upkeep.derive" . }}
 {{- end }}
 {{- end }}

@@ -82,6 +82,27 @@ test('by default, an image below localhost/ is never pulled', async () => {
   }
 });
 
+test("the drill's other images get a pull policy only below localhost/", async () => {
+  const toDrill = (registry: string) => ({
+    enabled: true,
+    image: `${registry}/etcd:v3.7.3`,
+    kubernetes: { enabled: true, image: `${registry}/kube-apiserver:v1.34.2` },
+  });
+  const cases = [
+    [{ drill: toDrill('localhost'), image: { repository: `${MIRROR}/etcd-upkeep` } }, 'Never'],
+    [{ drill: toDrill(MIRROR), global: { imageRegistry: 'localhost' } }, 'Never'],
+    [{ drill: toDrill('localhost'), image: { pullPolicy: 'IfNotPresent' } }, 'IfNotPresent'],
+    [{ drill: toDrill('localhost:5000') }, undefined],
+    [{ drill: toDrill(MIRROR), image: { pullPolicy: 'Never' } }, undefined],
+  ] as const;
+  for (const [values, policy] of cases) {
+    const containers = (await renderBothPods({ values })).flatMap(listContainers);
+    const others = containers.filter(({ image }) => !image.includes('etcd-upkeep'));
+    assert.equal(new Set(others.map(({ image }) => image)).size, 2);
+    for (const one of others) assert.equal(one['imagePullPolicy'], policy, JSON.stringify(values));
+  }
+});
+
 test('pull Secrets can be names or references, local or global, and each is listed once', async () => {
   const values = {
     imagePullSecrets: [{ name: 'mine' }, 'ours'],
