@@ -262,5 +262,5 @@ const explainShortenedDuration = (window: number, retentionMs: number): string =
   `COMPACTION_RETENTION (${formatRetention(retentionMs)}). The backup contains the history`;
 
 const explainRelist = (window: number): string =>
-  `a database is full (NOSPACE), so the compaction keeps only ${pluralize(window, 'revision')}. Clients that watch from an older ` +
+  `a database is full (NOSPACE), so the compaction keeps at most ${pluralize(window, 'revision')}. Clients that watch from an older ` +
   'revision must list everything again';
