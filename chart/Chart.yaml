@@ -50,6 +50,8 @@ annotations:
     - kind: fixed
       description: kubelet's threshold could stop a rescue, and every later backup.
     - kind: fixed
+      description: Two rescue backups could fill a store, and stop every later backup.
+    - kind: fixed
       description: A run could delete the temporary file of a running `copy`.
     - kind: fixed
       description: At NOSPACE, a run risked the other members' disks even if it could not end the outage.

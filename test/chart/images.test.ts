@@ -82,12 +82,13 @@ test('by default, an image below localhost/ is never pulled', async () => {
   }
 });
 
+const toDrill = (registry: string) => ({
+  enabled: true,
+  image: `${registry}/etcd:v3.7.3`,
+  kubernetes: { enabled: true, image: `${registry}/kube-apiserver:v1.34.2` },
+});
+
 test("the drill's other images get a pull policy only below localhost/", async () => {
-  const toDrill = (registry: string) => ({
-    enabled: true,
-    image: `${registry}/etcd:v3.7.3`,
-    kubernetes: { enabled: true, image: `${registry}/kube-apiserver:v1.34.2` },
-  });
   const cases = [
     [{ drill: toDrill('localhost'), image: { repository: `${MIRROR}/etcd-upkeep` } }, 'Never'],
     [{ drill: toDrill(MIRROR), global: { imageRegistry: 'localhost' } }, 'Never'],
