@@ -9,6 +9,7 @@ import { getAt, getList, getString } from '../../util/json.ts';
 import { readFields } from '../../util/protobuf.ts';
 import type { ClusterMember } from '../admin.ts';
 import type { Identity } from '../types.ts';
+import { LENGTH_BYTES, readFrame, RECORD } from '../wal-frame.ts';
 
 // Reads whose data a directory has, without etcd.
 
@@ -66,24 +67,18 @@ export async function readWalState(dataDir: string): Promise<WalState | undefine
   return owner && { ...owner, writtenAt: (await log.stat()).mtime, files: names.length };
 }
 
-const METADATA_RECORD = 1n;
-const LENGTH_BITS = (1n << 56n) - 1n;
-
-/**
- * Finds the member ID and the cluster ID in the first records of a WAL segment. Each record is preceded by its length,
- * and padded with zeros to a multiple of 8 bytes (etcd's server/storage/wal, `encoder.go`; the same in 3.4 to 3.7).
- */
+/** Finds the member ID and the cluster ID in the first records of a WAL segment. */
 export function parseWalIdentity(head: Buffer): Identity | undefined {
-  for (let at = 0; at + 8 <= head.length; ) {
-    const length = Number(head.readBigUInt64LE(at) & LENGTH_BITS);
-    const record = mapFields(head.subarray(at + 8, at + 8 + length));
+  for (let at = 0; at + LENGTH_BYTES <= head.length; ) {
+    const { length, frameBytes } = readFrame(head, at);
+    const record = mapFields(head.subarray(at + LENGTH_BYTES).subarray(0, length));
     const data = record.get(3);
-    if (record.get(1) === METADATA_RECORD && Buffer.isBuffer(data)) {
+    if (record.get(1) === BigInt(RECORD.metadata) && Buffer.isBuffer(data)) {
       const [memberId, clusterId] = [1, 2].map((field) => mapFields(data).get(field));
       if (typeof memberId !== 'bigint' || typeof clusterId !== 'bigint') return undefined;
       return { memberId: memberId.toString(16), clusterId: clusterId.toString(16) };
     }
-    at += 8 + Math.ceil(length / 8) * 8;
+    at += frameBytes;
   }
   return undefined;
 }

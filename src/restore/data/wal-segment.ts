@@ -2,11 +2,10 @@ import { mkdir, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { encodeMessage, Message } from '../../etcd/grpc/message.ts';
+import { LENGTH_BYTES, readFrame, RECORD, toFrame } from '../../etcd/wal-frame.ts';
 
 // The records in one file of etcd's write-ahead log (server/storage/wal). Their format is the same in 3.4 to 3.7.
 
-export const RECORD = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5 } as const;
-const LENGTH_BYTES = 8;
 const WINDOW_BYTES = 2 ** 20;
 
 export interface WalRecord {
@@ -40,10 +39,10 @@ export async function readSegment(
   while (offset + LENGTH_BYTES <= size) {
     const start = offset + LENGTH_BYTES;
     if (start > windowStart + window.length) await load(start);
-    const length = window.readUIntLE(offset - windowStart, 6);
+    const { length, frameBytes } = readFrame(window, offset - windowStart);
     if (length === 0) break; // preallocated space
 
-    const next = start + length + countPadding(length);
+    const next = offset + frameBytes;
     const isComplete = next <= size;
     if (isComplete && next > windowStart + window.length) await load(next);
     const padded = window.subarray(start - windowStart, next - windowStart);
@@ -86,8 +85,6 @@ function hasEmptySector(bytes: Buffer, fileOffset: number): boolean {
   return false;
 }
 
-const countPadding = (length: number): number => (8 - (length % 8)) % 8;
-
 /** @returns the CRC with which the next segment begins */
 export async function writeSegment(
   member: string,
@@ -98,12 +95,7 @@ export async function writeSegment(
   let crc = firstCrc;
   const parts = records.flatMap(({ type, data }) => {
     crc = crc32c(data, crc);
-    const record = encodeMessage({ 1: type, 2: crc, 3: data });
-    const padding = countPadding(record.length);
-    const length = Buffer.alloc(LENGTH_BYTES);
-    length.writeUInt32LE(record.length);
-    length.writeUInt8(padding && 0x80 | padding, 7);
-    return [length, record, Buffer.alloc(padding)];
+    return toFrame(encodeMessage({ 1: type, 2: crc, 3: data }));
   });
   await mkdir(join(member, 'wal'), { recursive: true, mode: 0o700 });
   await writeFile(join(member, 'wal', segment), Buffer.concat(parts), { mode: 0o600 });

@@ -2,9 +2,10 @@ import { join } from 'node:path';
 import { formatError } from '../../errors.ts';
 import { toRawId } from '../../etcd/admin.ts';
 import { encodeMessage, Message } from '../../etcd/grpc/message.ts';
+import { RECORD } from '../../etcd/wal-frame.ts';
 import { listDirectory } from '../../util/fs.ts';
 import { REPLAY_CLUSTER_ID } from '../plan/members.ts';
-import { readSegment, RECORD, type WalRecord, writeSegment } from './wal-segment.ts';
+import { readSegment, type WalRecord, writeSegment } from './wal-segment.ts';
 
 // Reads and writes etcd's write-ahead log. An etcd that finds a WAL ignores all --initial-cluster flags. So a restore never
 // has to edit a manifest, a unit or a configuration file.
