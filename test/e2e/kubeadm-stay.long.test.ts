@@ -6,7 +6,7 @@ import { waitForApiServers } from './accident.ts';
 import { poll } from './api.ts';
 import { placeOn } from './full-release.ts';
 import { completeJob, runHelmOn } from './release.ts';
-import { createPrograms } from './restore-setup.ts';
+import { createConfigMap, createPrograms, listConfigMaps, typeRestore } from './restore-setup.ts';
 import { MINUTE_MS, startSmallQuota } from './small-quota.ts';
 
 // One kubeadm node whose live data fills 82 % of the quota, with a check every minute.
@@ -69,6 +69,20 @@ test('a check ends NOSPACE on the only member, also beside the static pod', OPTI
   await waitForNewCheck();
   t.diagnostic(`with the static pod, after ${await nodes.flood()} s`);
   await waitForApiServers(plane);
+});
+
+test('a restore works beside a check that stays, and the checks resume', OPTIONS, async () => {
+  await createConfigMap(plane, 'kept');
+  await completeJob(plane, 'before-restore');
+  await createConfigMap(plane, 'made-later');
+  await waitForNewCheck();
+  await using terminal = typeRestore(nodes.first, 'latest', '--replace-healthy', '--yes');
+  await terminal.expectExit(0);
+  assert.deepEqual(await listConfigMaps(plane), ['kept']);
+
+  await waitForNewCheck();
+  await poll('at most two checks', async () => (await countChecks('Pending', 'Running')) <= 2);
+  await completeJob(plane, 'after-restore');
 });
 
 test('an uninstall ends a check that stays', OPTIONS, async () => {
