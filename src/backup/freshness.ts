@@ -5,7 +5,7 @@ import { type BadBackup, type Repository, validateNewestFirst } from './validate
 
 // Decides whether a cluster's backups are current, for `status`, `check` and `fleet`.
 
-/** A directory full of unusable manifests must not delay the answer. */
+/** A directory full of unusable manifests must not delay the result. */
 const MAX_SKIPPED = 100;
 
 /**

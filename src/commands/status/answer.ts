@@ -60,8 +60,8 @@ export function chooseVerdict(
   if (backups.isFull) return act('the next backup does not fit into the store (etcd-upkeep help store-full)');
   if (steps.disarm.do) return act('etcd refuses writes, so start a run (etcd-upkeep help etcd-nospace)');
   if (steps.disarm.code === 'step-disabled') return act(steps.disarm.reason);
-  const [ofBackups] = backups.problems;
-  if (ofBackups) return { ...act(ofBackups.message), code: ofBackups.code };
+  const [backupProblem] = backups.problems;
+  if (backupProblem) return { ...act(backupProblem.message), code: backupProblem.code };
   for (const [name, step] of Object.entries(steps))
     if (!step.do && step.status === 'refused')
       return act(`a run would refuse the ${name} step (etcd-upkeep help ${step.code})`);
