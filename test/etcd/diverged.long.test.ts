@@ -167,8 +167,10 @@ for (const mebibytes of [1, 40])
     });
     const odd = await pickFollower(cluster);
     const servers = cluster.members.filter((member) => member !== odd).map(({ clientUrl }) => clientUrl);
-    const extraArgs = ['--etcd-compaction-interval=3s', `--etcd-servers=${servers.join(',')}`];
-    await using api = await startApiServer({ etcd: cluster, extraArgs });
+    await using api = await startApiServer({
+      etcd: { ...cluster, endpoints: servers.join() },
+      extraArgs: ['--etcd-compaction-interval=3s'],
+    });
     await loseWrites(odd, async () => {
       for (let index = 0; index < 5; index += 1) await api.kubectl('create', 'configmap', `lost-${index}`);
     });
