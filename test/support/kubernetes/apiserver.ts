@@ -15,7 +15,7 @@ export interface ApiServerOptions {
   /** The etcd that stores its objects. It must outlive the API server. */
   etcd: Cluster;
   version?: KubernetesVersion;
-  /** Additional kube-apiserver flags, which override the defaults. A list, such as --etcd-servers, is added to. */
+  /** Additional kube-apiserver flags, which override the defaults. List flags, such as --etcd-servers, append. */
   extraArgs?: string[];
   /** Additional environment variables for its process. */
   env?: Record<string, string>;
