@@ -5,6 +5,7 @@ import { type JobResult, runJob } from '../support/process/run-job.ts';
 import { MIB } from '../support/util/units.ts';
 import type { EndedRun } from './ended-run.ts';
 import { BALLAST } from './faults/other-clients.ts';
+import { freeSpace } from './heal.ts';
 import type { Incident } from './shape.ts';
 import type { Testbed } from './testbed.ts';
 import { readStoredBackups } from './stored-backups.ts';
@@ -13,17 +14,32 @@ import { readStoredBackups } from './stored-backups.ts';
 
 const args = ['guard'];
 
-/** Writes until the cluster is at NOSPACE. */
-export async function fillCluster({ cluster, shape }: Testbed, incident: Incident): Promise<void> {
-  const count = (2 * shape.quotaBytes) / MIB;
-  // Values of 1 MiB leave so many free pages that a defragmentation would make room.
-  const live = { keys: 16 * count, valueBytes: MIB / 16 };
-  const data = incident === 'stays full' ? live : { keys: 1, valueBytes: MIB, overwrites: count };
-  for (let attempts = 0; attempts < 5; attempts += 1) {
+/** Values of 1 MiB leave so many free pages that a defragmentation would make room. */
+const LIVE_VALUE_BYTES = MIB / 16;
+/** On a busy machine, up to every second attempt stores too little. */
+const MAX_ATTEMPTS = 20;
+
+/** Writes until the cluster is at NOSPACE. For "stays full", the live values alone fill the quota. */
+export async function fillCluster(testbed: Testbed, incident: Incident): Promise<void> {
+  const { cluster, shape } = testbed;
+  const bytes = 2 * shape.quotaBytes;
+  const data =
+    incident === 'stays full'
+      ? { keys: bytes / LIVE_VALUE_BYTES, valueBytes: LIVE_VALUE_BYTES }
+      : { keys: 1, valueBytes: MIB, overwrites: bytes / MIB };
+  for (let attempts = 0; attempts < MAX_ATTEMPTS; attempts += 1) {
     await fill(cluster, { prefix: BALLAST, ...data }).catch(() => undefined); // it is full
-    if (/NOSPACE/.test(await cluster.etcdctl('alarm', 'list'))) return;
+    if (!/NOSPACE/.test(await cluster.etcdctl('alarm', 'list'))) continue;
+    if (incident === 'full of history' || (await countLiveBytes(testbed)) >= shape.quotaBytes) return;
+    // etcd checks the size of its last commit, so how much it accepts depends on when it commits.
+    await freeSpace(testbed);
   }
   throw new Error('the cluster could not be filled');
+}
+
+async function countLiveBytes({ cluster }: Testbed): Promise<number> {
+  const keys = await cluster.etcdctl('get', '--prefix', BALLAST, '--keys-only');
+  return keys.split('\n').filter((key) => key.startsWith(BALLAST)).length * LIVE_VALUE_BYTES;
 }
 
 /** Runs two more guards, each at its own time and with its own list of endpoints. */
