@@ -17,13 +17,11 @@ test('an unreadable directory is named, and counts as a cluster only if there is
   await chmod(scratch.path, 0o755);
   await mkdir(folder('lost+found'), { mode: 0o700 });
   const notes: string[] = [];
+  // env-var loads a module on first use, and the other user may be unable to read the checkout.
+  const settings = loadStoreSettings({ BACKUP_STORE: `file://${scratch.path}` });
   const find = () =>
     runAsNonRoot(() =>
-      findRepository(loadStoreSettings({ BACKUP_STORE: `file://${scratch.path}` }), {
-        env: {},
-        note: (text) => notes.push(text),
-        signal: neverAbort(),
-      }),
+      findRepository(settings, { env: {}, note: (text) => notes.push(text), signal: neverAbort() }),
     );
 
   assert.equal((await find()).kind, 'nothing');
