@@ -6,7 +6,7 @@ ARG ETCD
 ARG VERSION=0.6.1
 
 # The pins are in FROM lines, because Dependabot does not read ARG. A release's provenance records their digests.
-FROM docker.io/library/node:24.24.0-bookworm-slim AS pinned-node
+FROM docker.io/library/node:26.15.1-bookworm-slim AS pinned-node
 # Provides etcdutl, which creates a member's data directory for `restore`. Version 3.6 reads snapshots of etcd 3.5 to 3.7.
 # After changing it, run `npm run notices`.
 FROM quay.io/coreos/etcd:v3.6.18 AS pinned-etcd

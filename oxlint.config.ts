@@ -113,7 +113,7 @@ function listRestrictions(name: string, more: { group: string[]; message: string
 export default defineConfig({
   plugins: ['typescript', 'import', 'node', 'promise', 'unicorn', 'oxc'],
   categories: { correctness: 'error', suspicious: 'error' },
-  env: { es2024: true, node: true },
+  env: { es2026: true, node: true },
   ignorePatterns: ['node_modules', '.cache', 'dist'],
   rules: {
     'typescript/no-explicit-any': 'error',
@@ -135,6 +135,8 @@ export default defineConfig({
         message: 'Only src/main.ts touches process; pass what is needed as a parameter.',
       },
     ],
+    // The compiler's noImplicitReturns checks this, and allows returning a call that has no result.
+    'typescript/consistent-return': 'off',
     'no-await-in-loop': 'off',
     'no-underscore-dangle': 'off',
   },

@@ -42,9 +42,7 @@ export async function bundle(directory: string): Promise<Metafile> {
     splitting: true,
     format: 'esm',
     platform: 'node',
-    target: 'node24',
-    // Node 24 has `using`. In a loop, esbuild's replacement throws the error of one iteration again in all later ones.
-    supported: { using: true },
+    target: 'node26',
     external: [NATIVE],
     banner: { js: BANNER },
     plugins: [createBuiltinsPlugin(ROOT), createProtosPlugin(ROOT), DESCRIPTIONS_PLUGIN],

@@ -45,11 +45,11 @@ jobs:
           fetch-depth: 0 # some tests run earlier releases
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 24
+          node-version: 26
           cache: npm
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version: stable
+          go-version: "1.27"
           cache: false
       - run: npm ci
       - run: .github/prepare-runner.sh

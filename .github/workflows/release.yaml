@@ -124,7 +124,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version: stable
+          go-version: "1.27"
           cache: false
       # Go verifies the module against its checksum database.
       - run: go install github.com/anchore/grype/cmd/grype@v0.121.3
@@ -222,7 +222,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci --ignore-scripts
       - run: build/set-owner.sh "$REGISTRY" "$GITHUB_REPOSITORY"
       - run: build/release-assets.sh assets

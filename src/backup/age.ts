@@ -281,7 +281,7 @@ async function* splitPayload(source: Chunks, size: number): AsyncGenerator<Paylo
   let number = 0;
   for await (const borrowed of source) {
     const input = viewBytes(borrowed);
-    for (let at = 0; at < input.length; ) {
+    for (let at = 0; at < input.length;) {
       // Only now is it certain that this one is not the last.
       if (used === size) {
         yield { chunk, number, last: false };

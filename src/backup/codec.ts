@@ -1,3 +1,4 @@
+import type { Abortable } from 'node:events';
 import type { Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { constants, createZstdCompress, createZstdDecompress } from 'node:zlib';
@@ -99,8 +100,7 @@ async function pass(
   signal.throwIfAborted();
   // Node stops streams, but not an iterable. Without the signal that the pipeline gives to its source, an abort or a failure
   // of the sink would be noticed only with the source's next chunk.
-  const chunks = (...[pipe]: { signal?: AbortSignal }[]) =>
-    iterateUntilAborted(source, pipe?.signal ?? signal);
+  const chunks = (pipe?: Abortable) => iterateUntilAborted(source, pipe?.signal ?? signal);
   try {
     await (transform ? pipeline(chunks, transform, sink, { signal }) : pipeline(chunks, sink, { signal }));
   } catch (error) {

@@ -44,7 +44,7 @@ export function startHashThread(): AsyncHash {
       }
     },
     end: () => send(0, 0),
-    close: async () => void (await worker.terminate()),
+    close: () => worker[Symbol.asyncDispose](),
   };
 }
 

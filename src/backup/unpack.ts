@@ -49,7 +49,7 @@ export async function* unpack(file: FileHandle, loadIdentities: LoadIdentities):
 
 /** Streams a part of a file. Each chunk is a new buffer, because zlib queues its input. */
 export async function* readRange(file: FileHandle, start = 0, length = Infinity): Chunks {
-  for (let done = 0; done < length; ) {
+  for (let done = 0; done < length;) {
     const buffer = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, length - done));
     const { bytesRead } = await file.read(buffer, 0, buffer.length, start + done);
     if (bytesRead === 0) return;
@@ -163,7 +163,7 @@ async function readDirectory(file: FileHandle) {
     start = readNumber(await readAt(file, readNumber(tail, end - 12), 56), 48);
   const directory = await readAt(file, start, MAX_DIRECTORY_BYTES);
   const headers = [];
-  for (let at = 0; directory.readUInt32LE(at) === DIRECTORY_ENTRY; ) {
+  for (let at = 0; directory.readUInt32LE(at) === DIRECTORY_ENTRY;) {
     const header = parseHeader(directory.subarray(at));
     headers.push(header);
     at += header.headerBytes;

@@ -17,8 +17,7 @@ export interface KeySpaceHash {
  * its compaction has not removed yet, and two members can differ (its mvcc/hash.go: `len(h.keep) > 0`).
  */
 export type ComputedHash =
-  | ({ kind: 'computed' } & KeySpaceHash)
-  | { kind: 'not-computed'; why: 'too-large' | 'no-keys' };
+  ({ kind: 'computed' } & KeySpaceHash) | { kind: 'not-computed'; why: 'too-large' | 'no-keys' };
 
 export interface HashOptions extends Omit<KeySpaceHash, 'hash'> {
   structure: Pick<Structure, 'leaves' | 'inlineLeaf' | 'keys'>;

@@ -266,7 +266,7 @@ const isContinuation = (key: Buffer, at: number): boolean => ((key[at] ?? 0) & 0
 function decodeKey(key: Buffer): string {
   if (isUtf8(key)) return key.toString();
   let text = '';
-  for (let at = 0; at < key.length; ) {
+  for (let at = 0; at < key.length;) {
     const length = [1, 2, 3, 4].find((bytes) => isUtf8(key.subarray(at, at + bytes)));
     text +=
       length === undefined

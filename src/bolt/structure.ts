@@ -68,9 +68,7 @@ export const getCompactRevision = ({ compactRevision, compactingTo = compactRevi
 
 /** The result of the structure check. `not-checked`: it exceeded the memory budget, so nothing is known about the file. */
 export type StructureCheck =
-  | { kind: 'intact'; structure: Structure }
-  | { kind: 'damaged'; damage: Damage }
-  | { kind: 'not-checked' };
+  { kind: 'intact'; structure: Structure } | { kind: 'damaged'; damage: Damage } | { kind: 'not-checked' };
 
 /** The memory budget for the page index, and afterwards for the data about the keys. */
 export const MAX_STRUCTURE_BYTES = 128 * 2 ** 20;

@@ -41,8 +41,6 @@ export function formatValue(secrecy: Secrecy, value: string): string {
     case 'id':
     case 'secret':
       return '(not shown)';
-    default:
-      return secrecy satisfies never;
   }
 }
 
@@ -82,8 +80,6 @@ export function extractSecrets(secrecy: Secrecy, value: string): string[] {
       return isOrdinaryName(unquote(value)) ? [] : [value, unquote(value)];
     case 'secret':
       return [value, unquote(value), ...findConnectionSecrets(value)];
-    default:
-      return secrecy satisfies never;
   }
 }
 

@@ -162,8 +162,6 @@ async function act(
       return options.mayAssess(decision.fullest.usage)
         ? actNearQuota(decision.fullest, configuration, options)
         : QUIET;
-    default:
-      return decision satisfies never;
   }
 }
 

@@ -49,7 +49,10 @@ export class GuardNotifier {
     const subject = [sinks.webhook?.url.href, cluster, key];
     const id = createHash('sha256').update(JSON.stringify(subject)).digest('hex').slice(0, 16);
     // After a signal there is no time for a ledger, and no further check.
-    if (context.signal.aborted) return void (await deliver());
+    if (context.signal.aborted) {
+      await deliver();
+      return;
+    }
     for (const open of [...listLedgers(configuration, context.env), ...this.#memory]) {
       try {
         return await deliverIfDue(open, { id, isNew }, deliver, context.signal);

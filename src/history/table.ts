@@ -157,7 +157,5 @@ function formatForecast({ forecast, quotaBytes }: History): string {
       return `the data will not reach ${quota} within a year (${basis})`;
     case 'days':
       return `the data will reach ${quota} in ${pluralize(forecast.days, 'day')}, at ${formatBytes(forecast.bytesPerDay)} a day (${basis})`;
-    default:
-      return forecast satisfies never;
   }
 }

@@ -21,8 +21,7 @@ export interface ListedRepository extends Repository {
 
 /** The backups, or the reason why there are none, as a message. */
 type RepositoryLookup =
-  | { kind: 'repository'; repository: ListedRepository }
-  | { kind: 'nothing'; why: string };
+  { kind: 'repository'; repository: ListedRepository } | { kind: 'nothing'; why: string };
 
 /** The parts of the command context that a search needs. */
 type Caller = Pick<CommandContext, 'env' | 'note' | 'signal' | 'storeChoice'>;

@@ -229,8 +229,6 @@ async function pickLatest(repository: ListedRepository, note: Note): Promise<Cat
     case 'none':
       noteSkipped(latest.passedOver, note);
       throw new Failure('backup', 'backup-not-found', explainNoLatest(repository, latest.unread));
-    default:
-      return latest satisfies never;
   }
 }
 

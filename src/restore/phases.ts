@@ -157,8 +157,6 @@ async function runPhase(
       );
     case 'done':
       return;
-    default:
-      return journal.phase satisfies never;
   }
 }
 

@@ -72,8 +72,6 @@ export async function openStoreRoot(config: StoreConfig): Promise<StoreRoot> {
       return (await import('./gcs/store.ts')).openGcsRoot(config);
     case 'azure':
       return (await import('./azure/store.ts')).openAzureRoot(config);
-    default:
-      return config satisfies never;
   }
 }
 

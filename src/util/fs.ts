@@ -49,10 +49,9 @@ export async function syncDirectory(directory: string): Promise<void> {
 
 /** Returns the size of a path's file system, and its free bytes; undefined if the file system reports no size. */
 export async function readSpace(path: string): Promise<{ size: number; free: number } | undefined> {
-  const { blocks, bavail, bsize, frsize } = await statfs(path);
-  // `bsize` is only the best size of a transfer, which FUSE and virtiofs can set much higher. Early Node 24 has no `frsize`.
-  const unit = frsize || bsize;
-  return blocks === 0 ? undefined : { size: blocks * unit, free: bavail * unit };
+  // `bsize` is only the best size of a transfer, which FUSE and virtiofs can set much higher.
+  const { blocks, bavail, frsize } = await statfs(path);
+  return blocks === 0 ? undefined : { size: blocks * frsize, free: bavail * frsize };
 }
 
 export const readFreeBytes = async (directory: string): Promise<number | undefined> =>
@@ -162,7 +161,7 @@ export async function writeNewFile(
 ): Promise<void> {
   await using file = await open(path, 'wx', 0o600);
   await write(async (bytes) => {
-    for (let at = 0; at < bytes.length; ) at += (await file.write(bytes, at)).bytesWritten;
+    for (let at = 0; at < bytes.length;) at += (await file.write(bytes, at)).bytesWritten;
   });
   if (!isTemporary) await file.sync();
 }

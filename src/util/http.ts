@@ -15,7 +15,6 @@ import type { Duplex } from 'node:stream';
 import { callbackify } from 'node:util';
 import { getErrorCode } from '../errors.ts';
 import { PENDING_SOCKET, tieToRequest } from './node-workarounds/pending-socket.ts';
-import { limitTunnelResponse } from './node-workarounds/proxy-tunnel.ts';
 import { findSameNameCas, createTrust, toServerName, withTrust } from './trust.ts';
 
 interface HttpRequest {
@@ -138,7 +137,7 @@ export function createAgents(proxies: Proxies | undefined, options: AgentOptions
 
 type ConnectionArguments = Parameters<HttpsAgent['createConnection']>;
 
-/** Node's own agent, with `withTrust`, and with a limit for a proxy's response to CONNECT. */
+/** Node's own agent, with `withTrust` and `tieToRequest`. */
 class TlsAgent extends HttpsAgent {
   private readonly hasSameNameCas = findSameNameCas(this.options.ca).length > 0;
   /** The request for which Node is calling `createConnection`. */
@@ -163,9 +162,7 @@ class TlsAgent extends HttpsAgent {
   private open(request: ClientRequest | undefined, ...[options, callback]: ConnectionArguments) {
     const servername = options.servername && toServerName(options.servername);
     const socket = super.createConnection({ ...options, servername }, callback);
-    if (!(socket instanceof Socket)) return socket;
-    limitTunnelResponse(socket);
-    if (request) tieToRequest(socket, request);
+    if (request && socket instanceof Socket) tieToRequest(socket, request);
     return socket;
   }
 

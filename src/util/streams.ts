@@ -67,7 +67,7 @@ export async function* rechunk(chunks: Chunks, chunkBytes: number): AsyncGenerat
   let buffer: Buffer = Buffer.allocUnsafeSlow(Math.min(SMALL_FILE_BYTES, chunkBytes));
   let filled = 0;
   for await (const chunk of chunks) {
-    for (let offset = 0; offset < chunk.length; ) {
+    for (let offset = 0; offset < chunk.length;) {
       const copied = viewBytes(chunk).copy(buffer, filled, offset);
       offset += copied;
       filled += copied;

@@ -32,7 +32,7 @@ async function readStatus(): Promise<
 /** Writes objects between renewals, as `fillAged` does. They are outside of /registry, because they are not Kubernetes objects. */
 async function addAgedObjects(usage: number): Promise<void> {
   const random = createRandom(1);
-  for (let count = 0; ; ) {
+  for (let count = 0; ;) {
     const [{ dbSizeInUse, header } = assert.fail()] = await readStatus();
     if (count > 0) await plane.etcdctl('compact', '--physical', String(header.revision));
     if (dbSizeInUse >= usage * QUOTA) return;

@@ -174,7 +174,9 @@ describe('a member that sends invalid responses', () => {
 
   test('a snapshot is accepted if the member was defragmented after it reported its size', async () => {
     const { cluster } = proxied;
-    proxied.before(SNAPSHOT, async () => void (await cluster.etcdctl('defrag')));
+    proxied.before(SNAPSHOT, async () => {
+      await cluster.etcdctl('defrag');
+    });
     await cluster.etcdctl('put', 'kept', 'value'); // an empty cluster gives a warning
     await cluster.etcdctlWithInput('x'.repeat(MIB), 'put', 'large');
     await cluster.etcdctl('del', 'large');

@@ -7,7 +7,7 @@ import { printStatus } from '../support/util/print.ts';
 import { runEngine, TEMP_DIRECTORY } from './engine.ts';
 
 /** Replaces the Dockerfile's base image. The tests build it without a registry, so it has no digest. */
-export const BASE = 'docker.io/library/node:24-bookworm-slim';
+export const BASE = 'docker.io/library/node:26-bookworm-slim';
 /** The Node binary of the test image. */
 export const NODE = join(REPOSITORY, 'node_modules/node/bin/node');
 const NODE_LICENSE = join(REPOSITORY, `node_modules/node/node_modules/node-linux-${process.arch}/LICENSE`);
@@ -44,7 +44,8 @@ async function known(): Promise<string | undefined> {
 /** In a mount namespace of its own: what debootstrap mounts in there must not outlive it. */
 async function fillRoot(root: string): Promise<void> {
   await chmod(root, 0o755); // it becomes the image's root, which every user enters
-  await step('unshare', '--mount', 'debootstrap', '--variant=minbase', 'bookworm', root).catch((error) => {
+  const contents = ['--variant=minbase', '--include=libatomic1']; // Node needs that library
+  await step('unshare', '--mount', 'debootstrap', ...contents, 'bookworm', root).catch((error) => {
     throw new Error('Debian could not be unpacked; is its archive reachable from here?', { cause: error });
   });
   for (const path of UNNEEDED) await rm(join(root, path), { recursive: true, force: true });

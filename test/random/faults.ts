@@ -113,7 +113,5 @@ function describeMoment(moment: Moment): string {
       return `${moment.ms} ms after "${moment.msg}${moment.step ? ` ${moment.step}` : ''}"`;
     case 'call':
       return `at call ${moment.number} of ${moment.method}`;
-    default:
-      return moment satisfies never;
   }
 }

@@ -162,7 +162,8 @@ function writeJson(path: string, value: object): void {
 
 process.env['NODE_COMPILE_CACHE'] ??= join(REPOSITORY, '.cache/compile');
 // Each running file adds listeners to the process and to the signal.
-setMaxListeners(0, process, signal);
+process.setMaxListeners(0);
+setMaxListeners(0, signal);
 for (const name of ['SIGINT', 'SIGTERM'] as const) process.once(name, () => interrupt.abort());
 await runAll(selectFiles());
 

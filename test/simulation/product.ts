@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { formatBackupName } from '../../src/backup/catalog.ts';
 import { writeManifest } from '../../src/backup/publish.ts';
 import { checkSpace } from '../../src/backup/write.ts';
+import type { CommandContext } from '../../src/cli/output.ts';
 import { copyBackups } from '../../src/commands/copy.ts';
 import { releaseBackups } from '../../src/commands/release.ts';
 import { type Config, loadConfig } from '../../src/config/config.ts';
@@ -137,7 +138,7 @@ export async function run(etcd: Etcd, env: Env, kind: RunKind, hold?: string) {
   return { ...result, alarms, warnings, isFinished: result.isStored && fuse.writesLeft >= 0 };
 }
 
-function createContext(etcd: Etcd, env: Env, more = {}): never {
+function createContext(etcd: Etcd, env: Env, more = {}): CommandContext {
   reachable.etcd = etcd;
   const { signal } = new AbortController();
   return partial({ env, signal, print: ignore, note: ignore, warn: ignore, version: '0.0.0', ...more });

@@ -69,7 +69,7 @@ export async function readWalState(dataDir: string): Promise<WalState | undefine
 
 /** Finds the member ID and the cluster ID in the first records of a WAL segment. */
 export function parseWalIdentity(head: Buffer): Identity | undefined {
-  for (let at = 0; at + LENGTH_BYTES <= head.length; ) {
+  for (let at = 0; at + LENGTH_BYTES <= head.length;) {
     const { length, frameBytes } = readFrame(head, at);
     const record = mapFields(head.subarray(at + LENGTH_BYTES).subarray(0, length));
     const data = record.get(3);

@@ -90,7 +90,7 @@ export class Wire extends Duplex {
 
   private receive(bytes: Buffer): boolean {
     let wantsMore = true;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       if (this.left === 0) {
         this.header[this.headerBytes++] = bytes[at++] ?? 0;
         if (this.headerBytes === HEADER_BYTES) this.startFrame();

@@ -93,7 +93,7 @@ class ChunkRing {
 
   /** Adds bytes, which must be fewer than a chunk has. Call this only while no chunk is full. */
   fill(bytes: Buffer): void {
-    for (let offset = 0; offset < bytes.length; ) {
+    for (let offset = 0; offset < bytes.length;) {
       const copied = bytes.copy(this.current, this.filled, offset);
       offset += copied;
       this.filled += copied;

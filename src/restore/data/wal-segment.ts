@@ -77,7 +77,7 @@ const SECTOR_BYTES = 512;
 
 /** etcd's own test for a write that a power failure interrupted (`isTornEntry`). */
 function hasEmptySector(bytes: Buffer, fileOffset: number): boolean {
-  for (let from = 0; from < bytes.length; ) {
+  for (let from = 0; from < bytes.length;) {
     const to = from - ((fileOffset + from) % SECTOR_BYTES) + SECTOR_BYTES;
     if (bytes.subarray(from, to).every((byte) => byte === 0)) return true;
     from = to;

@@ -53,7 +53,7 @@ async function readProof(identity: Application): Promise<Partial<NodeAuthOptions
     clientCertificate: {
       // SHA-1, because older versions of AD FS do not support SHA-256.
       thumbprint: hash('sha1', certificate.raw),
-      privateKey: key.export({ type: 'pkcs8', format: 'pem' }).toString(),
+      privateKey: key.export({ type: 'pkcs8', format: 'pem' }),
       x5c: chain.map(String).join(''),
     },
   };

@@ -171,7 +171,7 @@ async function openNewFile(path: string): Promise<FileHandle> {
 
 /** Writes in several steps if needed: just before a disk is full, the system takes only a part of the bytes. */
 async function writeAll(handle: FileHandle, path: string, bytes: Uint8Array): Promise<void> {
-  for (let done = 0; done < bytes.byteLength; ) {
+  for (let done = 0; done < bytes.byteLength;) {
     const { bytesWritten } = await handle.write(bytes, done, bytes.byteLength - done, null);
     if (bytesWritten === 0)
       throw new StoreError('other', `could not write ${path}: it accepts no more bytes`, 'Check its disk');

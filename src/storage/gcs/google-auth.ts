@@ -12,7 +12,7 @@ function createAuthClient(key: SourceKey, scope: string, send: SendTokenRequest)
   if (key.type === 'service_account') {
     return new JWT({
       email: key.email,
-      key: key.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
+      key: key.privateKey.export({ type: 'pkcs8', format: 'pem' }),
       scopes: scope,
       // The library ignores the `token_uri` of the file.
       additionalClaims: { aud: tokenUrl },

@@ -116,7 +116,7 @@ class Session implements PartsUpload {
     const end = offset + bytes.byteLength;
     let persisted = offset;
     let problem: unknown;
-    for (let idle = 0; idle < MAX_IDLE_ATTEMPTS; ) {
+    for (let idle = 0; idle < MAX_IDLE_ATTEMPTS;) {
       if (idle > 0) await pause(Math.random() * FIRST_PAUSE_MS * 2 ** idle, signal);
       const response = await this.#put(bytes.subarray(persisted - offset), persisted, total, signal).catch(
         (error: unknown) => {

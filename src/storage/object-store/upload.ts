@@ -103,7 +103,7 @@ export class ObjectUpload<Client extends ObjectClient, Start> implements Pending
   async write(bytes: Uint8Array): Promise<void> {
     this.#signal.throwIfAborted();
     const { partBytes } = this.#size;
-    for (let done = 0; done < bytes.byteLength; ) {
+    for (let done = 0; done < bytes.byteLength;) {
       // A full buffer is not sent before more bytes come: it may be the last part, or the only one.
       if (this.#filled === partBytes) await this.#sendPart();
       const chunk = bytes.subarray(done, done + partBytes - this.#filled);

@@ -54,7 +54,9 @@ export async function connectApi(url: string, authority: string, token: string):
     if ((status >= 200 && status < 300) || accepted.includes(status)) return status;
     throw new Error(`${call.method} ${call.path}: ${status} ${text}`);
   };
-  const send = async (call: Call): Promise<void> => void (await request(call));
+  const send = async (call: Call): Promise<void> => {
+    await request(call);
+  };
   return {
     create: (path, manager, body) =>
       send({ method: 'POST', path: `${path}?fieldManager=${manager}`, type: 'application/json', body }),

@@ -21,7 +21,7 @@ for (const isLoop of [false, true])
     };
     // With values of this size, the default window fills about 40 %.
     async function growTo(usage: number): Promise<void> {
-      for (let left; (left = usage * QUOTA - (await waitForStableSize(cluster))) > 0; )
+      for (let left; (left = usage * QUOTA - (await waitForStableSize(cluster))) > 0;)
         await fill(cluster, { keys: 1, valueBytes: 10_000, overwrites: Math.ceil(left / 12_000) + 20 });
     }
     const check = () => runJob(env, { args: ['guard'] });

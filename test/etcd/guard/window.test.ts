@@ -106,7 +106,7 @@ describe('a file at 85 % of the quota', { concurrency: 2 }, () => {
   test('guard --every with a long GUARD_MIN_PAUSE acts as soon as the file passes 90 %', async () => {
     await using it = await setUp({ usage: 0.85, free: 20 }, { GUARD_MIN_PAUSE: '6h' });
     const growTo = async (usage: number) => {
-      for (let left; (left = (it.size * usage) / 0.85 - (await waitForStableSize(it.cluster))) > 0; )
+      for (let left; (left = (it.size * usage) / 0.85 - (await waitForStableSize(it.cluster))) > 0;)
         await fill(it.cluster, { keys: 1, valueBytes: 8000, overwrites: Math.ceil(left / 12_000) + 20 });
     };
     await it.call('guard');

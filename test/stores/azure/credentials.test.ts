@@ -94,7 +94,7 @@ test('Azure credentials of an application with a certificate are an assertion th
     passphrase: 'a-password',
   });
   const path = join(folder.path, 'client.pem');
-  await writeFile(path, `${String(key)}${String(certificate)}`);
+  await writeFile(path, `${key}${String(certificate)}`);
   const env = {
     BACKUP_STORE: 'azblob://backups',
     AZURE_STORAGE_ACCOUNT: 'acme',

@@ -90,7 +90,7 @@ test('successive runs prune a store with many backups down to what the rules kee
   const keep = { last: 3, weekly: 2 };
   const limits = { ...LIMITS, removals: 60 };
   const runs: number[] = [];
-  for (let left = 1; left > 0; ) {
+  for (let left = 1; left > 0;) {
     place.calls.remove = 0;
     const outdated = await findOutdatedBackups(place, keep, limits);
     const { removed, failures } = await removeBackups(place.store, outdated.remove);

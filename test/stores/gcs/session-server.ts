@@ -112,7 +112,7 @@ export async function startSessionServer(): Promise<SessionServer> {
     session.content = Buffer.concat([session.content, body.subarray(0, fault?.kept)]);
     if (session.content.length === Number(total)) {
       const resource = complete(id, session);
-      return void (fault?.answer === 'is lost' ? resetSocket(incoming.socket) : json(200, resource));
+      return fault?.answer === 'is lost' ? resetSocket(incoming.socket) : void json(200, resource);
     }
     if (fault?.answer === 'is lost') resetSocket(incoming.socket);
     else state();

@@ -43,10 +43,7 @@ interface Steps {
 type Groups = typeof CODE_GROUPS;
 /** The last two usually end a run with 5, but they can also prevent the backup. */
 type RunCode =
-  | keyof Groups['connection']
-  | keyof Groups['backup']
-  | 'member-unreachable'
-  | 'cluster-no-leader';
+  keyof Groups['connection'] | keyof Groups['backup'] | 'member-unreachable' | 'cluster-no-leader';
 
 const cluster = share(await startCluster({ tls: true }));
 const { env } = cluster;
@@ -173,7 +170,9 @@ const REMEDIES: Record<RunCode, string | ((steps: Steps) => Promise<void>)> = {
     await using proxied = await startProxiedCluster({ unsafeNoFsync: false });
     const member = proxied.cluster.member(0);
     let crashes = 1;
-    proxied.before('Maintenance/Snapshot', async () => void (crashes-- > 0 && (await member.kill())));
+    proxied.before('Maintenance/Snapshot', async () => {
+      if (crashes-- > 0) await member.kill();
+    });
     await fail({ ...proxied.cluster.env, LOCK_TTL: '5s' }, 'Recover');
     await member.start();
     await succeed(proxied.cluster.env);

@@ -89,8 +89,9 @@ for (const [server, variable, refusedCode] of [
     mockUnknownHosts(t);
     await using proxy = await startHttpProxy({ auth: true });
     using _ = withEnv({ ...TRUSTED, AWS_ENDPOINT_URL_S3: toNamedUrl(server) });
+    const deadPort = await freePort();
     const messages = await Promise.all([
-      explain(proxy.url.replace(/:\d+$/, `:${await freePort()}`), 'unreachable', 'ECONNREFUSED'),
+      explain(proxy.url.replace(/:\d+$/, `:${deadPort}`), 'unreachable', 'ECONNREFUSED'),
       explain('http://proxy.invalid:3128', 'unreachable', 'ENOTFOUND'),
       explain(proxy.url.replace('me:', 'you:'), refusedCode, '407'),
     ]);

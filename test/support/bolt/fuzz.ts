@@ -14,7 +14,7 @@ export type ReadResult = StructureCheck | { kind: 'no-database' };
 export function readInChunks(file: Buffer, chunkSize: (left: number) => number): ReadResult {
   const reader = createStructureReader();
   try {
-    for (let at = 0; at < file.length; ) {
+    for (let at = 0; at < file.length;) {
       const length = Math.max(1, chunkSize(file.length - at));
       reader.take(file.subarray(at, at + length));
       at += length;

@@ -90,7 +90,7 @@ function toEntry({ key, value, at }: Item, bytes: Buffer, start: number): Entry 
     recordAt,
     recordEnd: valueAt + value.length,
   };
-  for (let next = 0; next < value.length; ) {
+  for (let next = 0; next < value.length;) {
     const tag = value[next] ?? 0;
     const first = readVarint(value, next + 1);
     if (tag === KEY_TAG) Object.assign(entry, { keyAt: valueAt + first.end, keyLength: first.number });

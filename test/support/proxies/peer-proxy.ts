@@ -77,7 +77,7 @@ async function pump(from: Socket, to: Socket, getLimit: () => number): Promise<v
   try {
     // A socket without an encoding yields buffers; its type does not say so.
     for await (const data of from as AsyncIterable<Buffer>) {
-      for (let offset = 0; offset < data.length && !to.destroyed; ) {
+      for (let offset = 0; offset < data.length && !to.destroyed;) {
         const end = Math.min(offset + getLimit(), data.length);
         to.write(data.subarray(offset, end));
         offset = end;

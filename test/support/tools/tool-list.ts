@@ -242,12 +242,7 @@ export function defineAge(name: 'age' | 'age-keygen'): Tool {
 }
 
 export type KubernetesProgram =
-  | 'kube-apiserver'
-  | 'kube-controller-manager'
-  | 'kube-scheduler'
-  | 'kubeadm'
-  | 'kubelet'
-  | 'kubectl';
+  'kube-apiserver' | 'kube-controller-manager' | 'kube-scheduler' | 'kubeadm' | 'kubelet' | 'kubectl';
 
 const VERSION_ARGS: Record<string, string[]> = {
   kubectl: ['version', '--client'],

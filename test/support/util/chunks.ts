@@ -13,7 +13,7 @@ export async function* toStream(...chunks: Buffer[]): AsyncGenerator<BorrowedChu
 /** Splits the bytes into chunks of random sizes, including empty ones. */
 export function splitRandomly(bytes: Buffer, largest: number): Buffer[] {
   const parts: Buffer[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const size = random.below(largest + 1);
     parts.push(bytes.subarray(at, at + size));
     at += size;

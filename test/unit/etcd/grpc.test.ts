@@ -38,7 +38,7 @@ async function catchUnary(port: number): Promise<unknown> {
 /** A server that does this with every call. */
 async function serve(respond: (stream: ServerHttp2Stream) => void) {
   const server = createServer();
-  server.on('stream', (stream) => {
+  server.on('stream', (stream: ServerHttp2Stream) => {
     stream.on('error', () => undefined);
     respond(stream);
   });

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Connection } from '../../../src/etcd/client/connection.ts';
 import { findRenewedLease } from '../../../src/etcd/cluster/leases.ts';
 
 /** A member with one lease of 2 s. A real etcd reports 0 only until it revokes the lease, which a test cannot delay. */
-function reportTtls(...seconds: number[]): never {
+function reportTtls(...seconds: number[]): Connection {
   const rpc = {
     listLeases: () => ({ header: {}, leases: [{ ID: '7' }] }),
     readLeaseTtl: () => ({

@@ -115,7 +115,7 @@ describe('BlobReader', () => {
       const blobs = Array.from({ length: 1 + random.below(7) }, () => randomBytes(random.below(2_000)));
       const stream = snapshot(...blobs);
       const parts: Buffer[] = [];
-      for (let at = 0; at < stream.length; ) {
+      for (let at = 0; at < stream.length;) {
         const size = random.below(400);
         parts.push(stream.subarray(at, at + size));
         at += size;

@@ -43,7 +43,7 @@ describe('the meta pages of a database', () => {
     const file = buildBoltFile({ pages: 5, pageBytes: 4096 });
     const end = 4096 + META.checksum + 8;
     const head = createMetaReader();
-    for (let at = 0; at < end; ) {
+    for (let at = 0; at < end;) {
       assert.equal(head.getDatabaseBytes(), undefined, `after ${at} bytes`);
       const next = Math.min(end, at + random.below(300));
       head.take(file.subarray(at, next));
