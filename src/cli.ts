@@ -83,7 +83,6 @@ export async function main(context: ProcessContext): Promise<number> {
       output.print(invocation.help);
       return EXIT.ok;
     }
-    given.onLoaded();
     const { command, env, storeChoice, warnings } = invocation;
     if (service?.failure && command.flags) throw service.failure;
     // systemd sets INVOCATION_ID, and has read the file for the service.

@@ -14,7 +14,7 @@ import {
   toDiagnostic,
   withCode,
 } from './errors.ts';
-import { collectGarbage } from './util/node-workarounds/garbage.ts';
+import { collectGarbage, GARBAGE_FLAGS } from './util/node-workarounds/garbage.ts';
 
 // The entry point: the only file that touches the process.
 
@@ -27,6 +27,9 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
 // By default Node opens its inspector on SIGUSR1. On the host's network anyone on the node could then run code in this
 // process. The image's entry point prevents it from the first moment on, with --disable-sigusr1.
 process.on('SIGUSR1', () => undefined);
+
+// Before any code is loaded, because loading would grow the young generation.
+setFlagsFromString(GARBAGE_FLAGS.join(' '));
 
 // Without a final garbage collection, `process.exit` can hang.
 process.on('exit', collectGarbage);
@@ -99,15 +102,6 @@ process.stdout.on('error', (error) => {
   if (getErrorCode(error) !== (process.stdout.isTTY ? 'EIO' : 'EPIPE')) throw error;
 });
 
-// A snapshot passes through thousands of short-lived buffers. V8 does not count their memory as young objects, and with
-// a young generation of 16 MiB or more it frees them far too late. With a small one the process needs 60 MiB less, and
-// less time. The second flag also keeps it small while thousands of manifests are read. They are set after loading, because
-// loaded code stays. Node 25 and later do not have the first flag.
-const keepYoungGenerationSmall = (): void => {
-  if (process.version.startsWith('v24.'))
-    setFlagsFromString('--scavenger-max-new-space-capacity-mb=1 --semi-space-growth-factor=1');
-};
-
 const exitCode = await main({
   args: process.argv.slice(2),
   env: process.env,
@@ -121,7 +115,6 @@ const exitCode = await main({
   print: (text) => process.stdout.write(text),
   note: (text) => process.stderr.write(text),
   signal: interruption.signal,
-  onLoaded: keepYoungGenerationSmall,
   onWarning: (listen) =>
     process.on('warning', ({ name, message }) => listen(withCode('runtime-warning', `${name}: ${message}`))),
   // Without a listener Node prints the error with everything in it.

@@ -32,8 +32,6 @@ export interface ProcessContext {
   note: (text: string) => void;
   /** Aborted with an `Interrupted` when the process must end. */
   signal: AbortSignal;
-  /** Called when a command's code is loaded, before the command starts. */
-  onLoaded: () => void;
   onWarning: (listen: (warning: Diagnostic) => void) => void;
   /** Registers a listener for uncaught errors. The process exits after calling it. */
   onCrash: (listen: (error: unknown) => void) => void;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { parseSize } from '../../src/config/quantities.ts';
+import { GARBAGE_FLAGS } from '../../src/util/node-workarounds/garbage.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { type Bench, printProgress } from './context.ts';
 import type { Cost } from './job.ts';
@@ -14,8 +15,6 @@ const TIMEOUT_MS = 600_000;
 const DEPTHS = ['nothing', 'structure', 'contents'] as const satisfies Depth[];
 /** How many times the file is generated at each depth. */
 const READS: Record<Depth, number> = { nothing: 1, structure: 1, contents: 2 };
-/** The flags that src/main.ts sets. */
-const NODE_ARGS = ['--scavenger-max-new-space-capacity-mb=1', '--semi-space-growth-factor=1'];
 
 /**
  * Measures the cost of checking the structure of a large database, and then its contents. The file is generated as it
@@ -50,7 +49,7 @@ async function read(size: string, depth: Depth): Promise<Cost> {
   const bytes = parseSize(size);
   const keys = Math.round((bytes / 2 ** 30) * KEYS);
   const [script, args] = ['test/bench/read-generated.ts', [String(bytes), String(keys), depth]];
-  const result = await runJob({}, { script, args, nodeArgs: NODE_ARGS, timeoutMs: TIMEOUT_MS });
+  const result = await runJob({}, { script, args, nodeArgs: GARBAGE_FLAGS, timeoutMs: TIMEOUT_MS });
   assert.equal(result.code, 0, result.stderr);
   const { seconds, cpuSeconds, peakRssBytes } = result;
   printProgress(

@@ -1,6 +1,13 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
+/**
+ * A snapshot passes through thousands of short-lived buffers, whose memory V8 does not count as young objects. A young
+ * generation that stays small frees them in time, which saves 60 MiB. With incremental marking, they cause dozens of full
+ * collections, which double the time of a read-back.
+ */
+export const GARBAGE_FLAGS = ['--semi-space-growth-factor=1', '--no-incremental-marking'];
+
 let collect: unknown;
 
 /**

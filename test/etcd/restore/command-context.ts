@@ -13,7 +13,6 @@ export function createContext(env: Record<string, string> = {}): CommandContext 
     stderrIsTTY: false,
     signal: new AbortController().signal,
     storeChoice: 'first-or-copy',
-    onLoaded: () => undefined,
     onWarning: () => undefined,
     redactor,
     notes,

@@ -29,7 +29,6 @@ export async function runInProcess(args: string[], env: Record<string, string> =
       output.stderr += text;
     },
     signal: AbortSignal.timeout(120_000),
-    onLoaded: () => undefined,
     onWarning: () => undefined,
     exportSettings: () => undefined,
     onCrash: () => undefined,
