@@ -124,7 +124,7 @@ export function mapKeepingRules(
   const rules = new Map<CatalogEntry, Rule['name'][]>();
   for (const rule of RULES)
     for (const backup of selectByRule(rule, keep[rule.name], sorted, () => true))
-      rules.set(backup, [...(rules.get(backup) ?? []), rule.name]);
+      rules.getOrInsert(backup, []).push(rule.name);
   return rules;
 }
 

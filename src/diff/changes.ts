@@ -53,9 +53,8 @@ function groupKeys(keys: ChangedKeys, getNames: (key: string, index: number) => 
     for (const key of keys[change]) {
       const names = getNames(key, index++);
       const id = JSON.stringify([names.resource, names.namespace]);
-      const group = groups.get(id) ?? { ...names, keys: createChangedKeys() };
+      const group = groups.getOrInsertComputed(id, () => ({ ...names, keys: createChangedKeys() }));
       group.keys[change].push(key);
-      groups.set(id, group);
     }
   }
   return [...groups].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, group]) => group);

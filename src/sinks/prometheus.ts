@@ -102,10 +102,7 @@ function parseFamilies(text: string): [name: string, lines: string][] {
   const families = new Map<string, string[]>();
   for (const line of text.split('\n')) {
     const name = /^(?:# (?:HELP|TYPE) )?(etcd_upkeep_\w+)[ {]/.exec(line)?.[1];
-    if (name === undefined) continue;
-    const lines = families.get(name) ?? [];
-    lines.push(line);
-    families.set(name, lines);
+    if (name !== undefined) families.getOrInsert(name, []).push(line);
   }
   return [...families].map(([name, lines]) => [name, lines.join('\n')]);
 }

@@ -41,7 +41,7 @@ export function parseInitialCluster(text: string): Peer[] {
         `--initial-cluster has the invalid entry ${JSON.stringify(part)}: it should be NAME=https://ADDRESS:2380 for each member, ` +
           'separated by commas',
       );
-    urls.set(name, [...(urls.get(name) ?? []), url]);
+    urls.getOrInsert(name, []).push(url);
   }
   return [...urls].map(([name, peerUrls]) => ({ name, peerUrls }));
 }

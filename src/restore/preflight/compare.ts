@@ -183,14 +183,10 @@ function createKeyIndex(prefix: Buffer) {
         const name = getResource(id);
         if (SHORT_LIVED.includes(name)) continue;
         const fate: Fate = then && now ? 'older' : then ? 'back' : 'gone';
-        const count = counts.get(name) ?? { resource: name, gone: 0, back: 0, older: 0 };
-        count[fate] += 1;
-        counts.set(name, count);
+        counts.getOrInsert(name, { resource: name, gone: 0, back: 0, older: 0 })[fate] += 1;
         const known = names.get(id);
         if (known === undefined || fate === 'older') continue;
-        const lists = named.get(name) ?? { gone: [], back: [] };
-        lists[fate].push(known);
-        named.set(name, lists);
+        named.getOrInsert(name, { gone: [], back: [] })[fate].push(known);
       }
       for (const { gone, back } of named.values()) for (const list of [gone, back]) list.sort();
       return {
