@@ -16,8 +16,8 @@ FROM ${ETCD:-pinned-etcd} AS etcd
 FROM ${BASE:-pinned-node} AS build
 WORKDIR /build
 COPY package.json package-lock.json ./
-# Install scripts are for development only.
-RUN npm ci --ignore-scripts --no-audit --no-fund --no-update-notifier
+# Install scripts are for development only. The build fails if the Node of BASE is too old.
+RUN npm ci --engine-strict --ignore-scripts --no-audit --no-fund --no-update-notifier
 COPY LICENSE tsconfig.json ./
 COPY build build
 COPY chart/files chart/files

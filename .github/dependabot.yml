@@ -12,6 +12,9 @@ updates:
       - dependency-name: node
       - dependency-name: "@types/node"
         update-types: ["version-update:semver-major"]
+      # etcd3 accepts only the policies of its own major version.
+      - dependency-name: cockatiel
+        update-types: ["version-update:semver-major"]
   - package-ecosystem: github-actions
     directory: /
     schedule: { interval: weekly }

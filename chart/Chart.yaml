@@ -41,6 +41,8 @@ annotations:
       description: "`fleet` calls an overdue cluster `stale` without `--max-age`. It reads one manifest per cluster."
     - kind: changed
       description: The chart refuses an upgrade in which one retention rule turns off another that reaches further back.
+    - kind: changed
+      description: The image has Node 26, and the npm package requires it.
     - kind: fixed
       description: After a compaction, a member that had lost writes was not reported, and could be backed up as verified.
     - kind: fixed

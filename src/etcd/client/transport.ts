@@ -49,7 +49,7 @@ export function createTlsChannelFactory(
 
 /**
  * Credentials that open TLS connections like all others of this program. Those of gRPC cannot trust an intermediate CA,
- * and send an IP address as the TLS server name, which Node 26 refuses.
+ * and send an IP address as the TLS server name, which Node refuses.
  */
 class TlsCredentials extends ChannelCredentials {
   private readonly endpoint: URL;

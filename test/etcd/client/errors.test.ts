@@ -199,7 +199,7 @@ describe('connection errors', () => {
     assertUnreachable([error], 'etcd-client-cert-rejected', 'ETCDCTL_CERT', 'ETCDCTL_KEY');
   });
 
-  test('no TLS server name is sent to an IP address, because Node 26 refuses to send one', async () => {
+  test('no TLS server name is sent to an IP address, because Node refuses to send one', async () => {
     const { cert, key } = await authority.server({ name: 'named' });
     const names: unknown[] = [];
     const server = createServer({ cert: await readFile(cert), key: await readFile(key) }, (socket) => {
