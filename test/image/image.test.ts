@@ -24,8 +24,8 @@ import { assertMentions } from '../support/util/mentions.ts';
 const OWN_USER = 65_532;
 /** Of the kind that OpenShift gives to a namespace: in no file of the image, above what 16 bits hold. */
 const ANY_USER = 1_000_650_000;
-/** Of which Node has 120. */
-const MAX_BYTES = 170 * 2 ** 20;
+/** Of which Node has 147. */
+const MAX_BYTES = 197 * 2 ** 20;
 
 const TYPE = 0o170000;
 const SYMBOLIC_LINK = 0o120000;
@@ -107,7 +107,7 @@ test('the image holds only the system files that run, and their package metadata
   assert.deepEqual(namesIn('/usr/local/bin'), ['etcd-upkeep', 'etcdutl', 'node']);
   assert.deepEqual(namesIn('/usr/sbin'), ['chroot']);
   for (const folder of ['/tmp', '/var/tmp', '/root', '/drill']) assert.deepEqual(namesIn(folder), []);
-  const packages = ['base-files', 'coreutils', 'dash', 'libc6', 'libgcc-s1', 'libstdc++6'];
+  const packages = ['base-files', 'coreutils', 'dash', 'libatomic1', 'libc6', 'libgcc-s1', 'libstdc++6'];
   assert.deepEqual(namesIn('/var/lib/dpkg/status.d'), packages);
   assert.deepEqual(namesIn('/usr/share/doc'), packages);
   const setUid = files.filter(({ mode }) => (mode & TYPE) !== SYMBOLIC_LINK && (mode & 0o6000) !== 0);
