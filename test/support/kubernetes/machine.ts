@@ -46,10 +46,13 @@ mount -t tmpfs tmpfs "$own"
 # First, because the overlays hide folders below /var, where a checkout can be.
 keep() { while [ $# -gt 0 ]; do mkdir "$own/$#"; mount --bind "$2" "$own/$#"; shift 2; done; }
 keep "$@"
+cd "$own"
 for part in $OVERLAYS; do
   mkdir "$own/$part" "$own/$part.work"
   mount -t overlay -o "lowerdir=/$part,upperdir=$own/$part,workdir=$own/$part.work" overlay "/$part"
 done
+mount --no-canonicalize --rbind . "$own"
+cd /
 mount -t tmpfs -o mode=755 tmpfs /run
 # The node script is installed there.
 mount -t tmpfs -o mode=755 tmpfs /usr/local/sbin
