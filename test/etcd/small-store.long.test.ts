@@ -24,13 +24,14 @@ import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
 
 const cluster = await startCluster();
 after(() => cluster[Symbol.asyncDispose]());
-await fill(cluster, { keys: 40, valueBytes: 100_000 });
+// With large values, each page that a run rewrites would grow the file enough to change how many backups fit.
+await fill(cluster, { keys: 400, valueBytes: 10_000 });
 await waitForStableSize(cluster);
 
 type Env = Record<string, string>;
 
 const SMALL = 'warning store space: store-full';
-/** A backup takes 4.05 to 4.1 MB. The size of the database varies too much to derive this from it. */
+/** A backup takes 4.0 to 4.1 MB. */
 const STORE_BYTES = 19_900_000;
 
 async function createSmallStore(settings: Env = {}) {
