@@ -78,7 +78,7 @@ annotations:
         - linux/amd64
         - linux/arm64
     - name: etcd
-      image: quay.io/coreos/etcd:v3.7.3
+      image: quay.io/coreos/etcd:v3.7.5
   artifacthub.io/links: |
     - name: Restore
       url: https://github.com/no.owner/etcd-upkeep/blob/main/docs/restore.md

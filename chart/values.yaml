@@ -398,7 +398,7 @@ drill:
   schedule: ""
   # -- etcd image. It needs `etcd`, `etcdctl` and `etcdutl` in your etcd's version or newer. `registry.k8s.io/etcd` has no
   # `etcdutl`.
-  image: quay.io/coreos/etcd:v3.7.3
+  image: quay.io/coreos/etcd:v3.7.5
   # -- Disk space limit. Set it to three times the database size. A drill that needs more is evicted.
   sizeLimit: 20Gi
   # -- Deadline per attempt

@@ -42,7 +42,7 @@ body:
     id: kubernetes
     attributes:
       label: Kubernetes version and distribution, if any
-      placeholder: 1.36, kubeadm
+      placeholder: 1.37, kubeadm
   - type: dropdown
     id: store
     attributes:

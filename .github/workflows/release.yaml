@@ -127,7 +127,7 @@ jobs:
           go-version: "1.27"
           cache: false
       # Go verifies the module against its checksum database.
-      - run: go install github.com/anchore/grype/cmd/grype@v0.121.3
+      - run: go install github.com/anchore/grype/cmd/grype@v0.124.0
       - uses: docker/login-action@4907a6ddec9925e35a0a9e82d7399ccc52663121 # v4.1.0
         with:
           registry: ghcr.io

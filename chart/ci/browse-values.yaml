@@ -21,7 +21,7 @@ drill:
     existingSecret: backup-key
   kubernetes:
     enabled: true
-    image: registry.k8s.io/kube-apiserver:v1.36.3
+    image: registry.k8s.io/kube-apiserver:v1.37.4
     encryptionConfig:
       existingSecret: encryption-config
     serviceClusterIPRange: 10.96.0.0/16,fd00:10:96::/108

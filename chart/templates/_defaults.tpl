@@ -188,7 +188,7 @@ nodeScript:
 drill:
   enabled: false
   schedule: ""
-  image: quay.io/coreos/etcd:v3.7.3
+  image: quay.io/coreos/etcd:v3.7.5
   sizeLimit: 20Gi
   activeDeadlineSeconds: 3600
   clusterId: ""

@@ -2,7 +2,7 @@
 # docs/recover-one-object.md. Set these variables in the environment, or in a `.env` file next to this one:
 #
 #   Variable             Default             Description
-#   KUBERNETES_VERSION   required            the cluster's version at the time of the backup, such as v1.36.3. Only the minor
+#   KUBERNETES_VERSION   required            the cluster's version at the time of the backup, such as v1.37.4. Only the minor
 #                                            version matters. If you are unsure, guess, and check `kubectl get nodes`
 #   BACKUPS              .                   the directory with a subdirectory for each cluster
 #   RUN_AS               65532:65532         user and group of all containers, not root. It must be able to read the backups. With
@@ -60,7 +60,7 @@ x-etcd-upkeep: &etcd-upkeep
 
 x-etcd: &etcd
   <<: *restricted
-  image: ${ETCD_IMAGE:-quay.io/coreos/etcd:v3.7.3}
+  image: ${ETCD_IMAGE:-quay.io/coreos/etcd:v3.7.5}
 
 # Like the containers of one pod. They share a private loopback, because etcd has no password. They share their processes, so
 # that the kernel ends all of them when `browse` ends. Otherwise they would keep serving data that was removed.
@@ -207,7 +207,7 @@ services:
 
   kube-apiserver:
     <<: [*restricted, *with-browse]
-    image: ${KUBE_APISERVER_IMAGE:-registry.k8s.io/kube-apiserver:${KUBERNETES_VERSION:?set it to the version of the cluster, for example v1.36.3}}
+    image: ${KUBE_APISERVER_IMAGE:-registry.k8s.io/kube-apiserver:${KUBERNETES_VERSION:?set it to the version of the cluster, for example v1.37.4}}
     depends_on:
       auth: { condition: service_completed_successfully }
       apiserver-files: { condition: service_completed_successfully }

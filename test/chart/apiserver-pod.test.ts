@@ -14,7 +14,7 @@ import { maskVersion } from './values.ts';
 
 /** The kube-apiserver on a drill's temporary etcd, and the containers that prepare it. */
 
-const IMAGE = 'registry.example.com/kube-apiserver:v1.36.3';
+const IMAGE = 'registry.example.com/kube-apiserver:v1.37.4';
 
 /** The minimal values for a drill with a kube-apiserver. */
 const withServer = (kubernetes: object = {}, values: object = {}): object => ({
@@ -142,7 +142,7 @@ test('with an etcd password, a drill disables authentication, and its last conta
 describe('the image', () => {
   /** The cluster's version -> the image's tag. */
   const TAGS: Record<string, string> = {
-    '1.36.3': 'v1.36.3',
+    '1.37.4': 'v1.37.4',
     'v1.29.0': 'v1.29.0',
     'v1.31.4+k3s1': 'v1.31.4',
     'v1.31.4+rke2r1': 'v1.31.4',
@@ -162,8 +162,8 @@ describe('the image', () => {
       assert.equal(await renderImage(version), `registry.k8s.io/kube-apiserver:${tag}`);
     }
     const mirrored = { ...values, global: { imageRegistry: 'mirror:5000/k8s' } };
-    const image = await renderImage('1.36.3', { values: mirrored });
-    assert.equal(image, 'mirror:5000/k8s/kube-apiserver:v1.36.3');
+    const image = await renderImage('1.37.4', { values: mirrored });
+    assert.equal(image, 'mirror:5000/k8s/kube-apiserver:v1.37.4');
   });
 
   test('a given kube-apiserver image is pulled from global.imageRegistry', async () => {

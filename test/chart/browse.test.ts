@@ -6,7 +6,7 @@ import { renderRules } from './rules.ts';
 
 /** The browse CronJob, which never runs by itself, and the Jobs that people create from it. */
 
-const KUBERNETES = { image: 'registry.example.com/kube-apiserver:v1.36.3' };
+const KUBERNETES = { image: 'registry.example.com/kube-apiserver:v1.37.4' };
 const BROWSE = { browse: { enabled: true }, drill: { kubernetes: KUBERNETES } };
 const EVERYTHING = { ...BROWSE, drill: { enabled: true, kubernetes: { ...KUBERNETES, enabled: true } } };
 

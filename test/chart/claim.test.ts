@@ -74,7 +74,7 @@ describe('an existing PVC', { concurrency: 2 }, () => {
   });
 
   test('a bound PVC can grow, with the size in any notation', async () => {
-    const release = await createNamespace('3.19', 'grow');
+    const release = await createNamespace('3.22', 'grow');
     await release.upgrade({ size: '0.5Gi' });
     await release.bind();
     for (const size of ['536870912', '0.6G', '1Ti', '1Ei']) await release.upgrade({ size });
@@ -92,7 +92,7 @@ describe('an existing PVC', { concurrency: 2 }, () => {
   });
 
   test('an unbound PVC cannot grow, but can be recreated', async () => {
-    const release = await createNamespace('3.19', 'unbound');
+    const release = await createNamespace('3.22', 'unbound');
     await release.upgrade({ size: '1Gi' });
     await assertRefused(release.upgrade({ size: '2Gi' }), 'size', '1Gi', '2Gi', `delete pvc ${CLAIM}`);
   });
@@ -108,7 +108,7 @@ describe('an existing PVC', { concurrency: 2 }, () => {
   });
 
   test('naming the storage class that Kubernetes chose is optional', async () => {
-    const release = await createNamespace('3.19', 'default-class');
+    const release = await createNamespace('3.22', 'default-class');
     await release.upgrade({});
     assert.equal(await release.get(`pvc/${CLAIM}`, '{.spec.storageClassName}'), 'standard');
     await release.upgrade({});
@@ -123,7 +123,7 @@ describe('an existing PVC', { concurrency: 2 }, () => {
   });
 
   test('a new release checks a PVC that an earlier release left', async () => {
-    const release = await createNamespace('3.19', 'again');
+    const release = await createNamespace('3.22', 'again');
     await release.upgrade({ size: '50Gi' });
     await release.uninstall();
     await assertRefused(release.upgrade({ size: '20Gi' }), 'size');
@@ -138,7 +138,7 @@ describe('an existing PVC', { concurrency: 2 }, () => {
 
   test("the PVC check needs no permission beyond Helm's own", async () => {
     const kubeconfig = await api.kubeconfigFor({ name: 'installer', user: 'installer' });
-    const release = await createNamespace('3.19', 'narrow', kubeconfig);
+    const release = await createNamespace('3.22', 'narrow', kubeconfig);
     await apply(api, ...buildMinimalRole(release.namespace));
     await release.upgrade({});
     await assertRefused(release.upgrade({ size: '1Gi' }), 'size');

@@ -162,7 +162,7 @@ for (const [installed, ...upgrades] of UPGRADES)
     }
   });
 
-for (const version of ['3.19', '4.3'] as const) {
+for (const version of ['3.22', '4.3'] as const) {
   test(`with Helm ${version}, a refusal changes nothing, and each piece of advice works`, async () => {
     const backup = { persistence: { enabled: true }, keepDaily: 30, ageRecipients: [KEY], copy: COPY };
     const { namespace, upgrade } = await install({ backup, image: { repository: OWN_IMAGE } }, version);

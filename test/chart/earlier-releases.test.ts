@@ -65,7 +65,7 @@ function findClaims(objects: StoredObject[]): { claims: string[]; used: string }
 
 test('a PVC whose name was truncated without a hash stays in use', async () => {
   const claim = `${NAME}-etcd-u-backups`;
-  const release = await newRelease('3.19', 'long', NAME);
+  const release = await newRelease('3.22', 'long', NAME);
   await release.install(join(EARLIER, 'long-name'));
   const earlier = getUids(await release.objects());
   for (const _ of ['first', 'second']) {

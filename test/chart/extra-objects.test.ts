@@ -91,5 +91,5 @@ test('each of extraObjects is a separate document, and empty ones are omitted', 
 
 test('extraObjects render the same in a subchart with Helm 3', async () => {
   const values = { extraObjects: [MAP, TEXT, RULE] };
-  assert.deepEqual(await renderSubchart({ helm: '3.19', values }), await render({ values }));
+  assert.deepEqual(await renderSubchart({ helm: '3.22', values }), await render({ values }));
 });

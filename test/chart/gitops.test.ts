@@ -51,7 +51,7 @@ interface Install {
 /** Renders the objects as a tool does with Helm 3, and checks that they equal those of a plain Helm 4. */
 async function renderStable({ release, namespace, values, flags = [] }: Install): Promise<Manifest[]> {
   const command = ['template', release, CHART, '--namespace', namespace, '--skip-tests', ...flags];
-  const first = parsed(await runHelm(command, { helm: '3.19', values }));
+  const first = parsed(await runHelm(command, { helm: '3.22', values }));
   assert.ok(first.some(({ kind }) => kind === 'CronJob'));
   assert.deepEqual(first, await render({ release, namespace, values }));
   return first;
@@ -77,7 +77,7 @@ describe('Argo CD', () => {
   // The flags with which Argo CD's repo server calls helm.
   const flags = [
     '--include-crds',
-    '--kube-version=1.36.3',
+    '--kube-version=1.37.4',
     '--api-versions=batch/v1/CronJob',
     '--api-versions=monitoring.coreos.com/v1/PrometheusRule',
   ];
@@ -154,7 +154,7 @@ test('the Terraform example renders with its values and set arguments', async ()
   );
   assert.equal(settings.length, 2);
   const command = ['template', 'etcd-upkeep', CHART, '-n=kube-system', '--skip-tests', ...settings];
-  const manifests = parsed(await runHelm(command, { helm: '3.19', values }));
+  const manifests = parsed(await runHelm(command, { helm: '3.22', values }));
   const backup = { ...Object(values['backup']), keepLast: 14 };
   assert.deepEqual(manifests, await render({ values: { ...values, clusterName: '0042', backup } }));
 });

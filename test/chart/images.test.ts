@@ -20,18 +20,18 @@ async function renderImages(options: RenderOptions = {}): Promise<string[]> {
 
 /** An image of the values -> the one from the mirror. */
 const MIRRORED: Record<string, string> = {
-  'quay.io/coreos/etcd:v3.7.3': `${MIRROR}/coreos/etcd:v3.7.3`,
+  'quay.io/coreos/etcd:v3.7.5': `${MIRROR}/coreos/etcd:v3.7.5`,
   [`quay.io/coreos/etcd@${DIGEST}`]: `${MIRROR}/coreos/etcd@${DIGEST}`,
-  [`quay.io/coreos/etcd:v3.7.3@${DIGEST}`]: `${MIRROR}/coreos/etcd:v3.7.3@${DIGEST}`,
-  'registry:5000/etcd:v3.7.3': `${MIRROR}/etcd:v3.7.3`,
-  'localhost/etcd:v3.7.3': `${MIRROR}/etcd:v3.7.3`,
-  'coreos/etcd:v3.7.3': `${MIRROR}/coreos/etcd:v3.7.3`,
-  'etcd:v3.7.3': `${MIRROR}/etcd:v3.7.3`,
+  [`quay.io/coreos/etcd:v3.7.5@${DIGEST}`]: `${MIRROR}/coreos/etcd:v3.7.5@${DIGEST}`,
+  'registry:5000/etcd:v3.7.5': `${MIRROR}/etcd:v3.7.5`,
+  'localhost/etcd:v3.7.5': `${MIRROR}/etcd:v3.7.5`,
+  'coreos/etcd:v3.7.5': `${MIRROR}/coreos/etcd:v3.7.5`,
+  'etcd:v3.7.5': `${MIRROR}/etcd:v3.7.5`,
   [`etcd@${DIGEST}`]: `${MIRROR}/etcd@${DIGEST}`,
 };
 
 test('without global.imageRegistry, images keep their registries', async () => {
-  const standard = [IMAGE, 'quay.io/coreos/etcd:v3.7.3'];
+  const standard = [IMAGE, 'quay.io/coreos/etcd:v3.7.5'];
   assert.deepEqual(await renderImages(), standard);
   for (const imageRegistry of ['', null]) {
     assert.deepEqual(await renderImages({ values: { global: { imageRegistry } } }), standard);
@@ -84,7 +84,7 @@ test('by default, an image below localhost/ is never pulled', async () => {
 
 const toDrill = (registry: string) => ({
   enabled: true,
-  image: `${registry}/etcd:v3.7.3`,
+  image: `${registry}/etcd:v3.7.5`,
   kubernetes: { enabled: true, image: `${registry}/kube-apiserver:v1.34.2` },
 });
 

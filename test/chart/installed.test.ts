@@ -109,12 +109,12 @@ test('releases with the same name do not collide in a shared namespace', async (
   assert.equal((await listNames()).length, 4);
   await server.helm('4.3', 'team-a', 'uninstall', 'etcd-upkeep');
   assert.deepEqual(await listNames(), ['etcd-upkeep-dashboard.team-b', 'etcd-upkeep.team-b']);
-  await server.helm('3.19', 'team-b', 'upgrade', 'etcd-upkeep', CHART, '--set=prometheusRule.enabled=true');
+  await server.helm('3.22', 'team-b', 'upgrade', 'etcd-upkeep', CHART, '--set=prometheusRule.enabled=true');
   assert.deepEqual(await listNames(), [], "an upgrade moves them to the release's namespace");
 });
 
 test('the browse commands in the notes create Jobs for the latest or another backup, which are not listed as runs', async () => {
-  const values = '--set=browse.enabled=true,hostNetwork=false,drill.kubernetes.image=kube-apiserver:v1.36.3';
+  const values = '--set=browse.enabled=true,hostNetwork=false,drill.kubernetes.image=kube-apiserver:v1.37.4';
   const notes = await server.helm('4.3', 'kube-system', 'install', 'etcd-upkeep', CHART, values);
   const [latest = '', other = ''] = notes.match(/kubectl .*create job .*browse.*(?:\n {4}\|.*)?/g) ?? [];
   const run = (command: string, input = '') =>

@@ -144,7 +144,7 @@ test('every values file renders the same if its numbers are strings', async () =
   // The chart does not know the keys of extraPodSpec.
   const rows = files.map((values) => ({ ...values, extraPodSpec: {} }));
   const asStrings = rows.map((values) => mapScalars(values, asText('number')));
-  const rendered = await renderEach(asStrings, { helm: '3.19' });
+  const rendered = await renderEach(asStrings, { helm: '3.22' });
   assert.deepEqual(rendered.map(sortManifests), (await renderEach(rows)).map(sortManifests));
 });
 

@@ -30,7 +30,7 @@ const EVERYTHING = {
     ageIdentity: { existingSecret: 'backup-key' },
     kubernetes: {
       enabled: true,
-      image: 'kube-apiserver:v1.36.3',
+      image: 'kube-apiserver:v1.37.4',
       encryptionConfig: { existingSecret: 'encryption' },
     },
   },

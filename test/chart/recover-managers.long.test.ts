@@ -50,7 +50,7 @@ const withKubectl =
 
 /** Each tool deploys into the namespace of its name. */
 const TOOLS = Object.entries({
-  'helm-3': withHelm('3.19'),
+  'helm-3': withHelm('3.22'),
   'helm-4': withHelm('4.3'),
   'client-side': withKubectl(),
   'server-side': withKubectl('--server-side'),
@@ -187,7 +187,7 @@ for (const [namespace, deploy] of TOOLS)
     assert.equal(await live.kubectl('-n', namespace, 'get', 'deployments,services', ports), '81 81');
     await recover('namespace', namespace);
     // Helm 3 computes its patch from its newest revision, which the recovery has not removed.
-    if (namespace === 'helm-3') await runHelm('3.19', 'rollback', 'web', '1', '-n', namespace);
+    if (namespace === 'helm-3') await runHelm('3.22', 'rollback', 'web', '1', '-n', namespace);
     await deploy(namespace, SECOND);
     await assertUpgraded(namespace);
   });

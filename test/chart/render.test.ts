@@ -20,7 +20,7 @@ import { VARIED } from './varied-values.ts';
 
 for (const [index, file] of (await listValuesFiles()).entries()) {
   test(`${getValuesName(file)}: Helm 3 and 4 render the same objects, and lint passes`, async () => {
-    assert.deepEqual(await render({ helm: '3.19', file }), await render({ file }));
+    assert.deepEqual(await render({ helm: '3.22', file }), await render({ file }));
     await runHelm(['lint', '--strict', CHART], { helm: pickHelm(index), file });
   });
 }
@@ -30,7 +30,7 @@ test('Helm 3 and 4 render the same objects from varied values, alone and in a ba
   const rows = [{}, nulls, { ...ALL_KINDS, nameOverride: 'keeper' }, ...VARIED];
   const alone = await Promise.all(rows.map((values) => render({ values })));
   for (const [index, values] of rows.entries())
-    assert.deepEqual(await render({ helm: '3.19', values }), alone[index]);
+    assert.deepEqual(await render({ helm: '3.22', values }), alone[index]);
   assert.deepEqual(await renderEach(rows), alone);
 });
 

@@ -101,7 +101,7 @@ test('the schema reports each mistake once, at its path, in Helm 3 and 4', async
     reported.map((problems, index) => `${label(index)} ${problems.map(({ at }) => at).join()}`),
     mistakes.map(([, at], index) => `${label(index)} ${at}`),
   );
-  assert.deepEqual(await validateValues(rows, '3.19'), reported);
+  assert.deepEqual(await validateValues(rows, '3.22'), reported);
   assert.doesNotMatch(JSON.stringify(reported), /hunter2/);
   t.assert.snapshot(reported.map(([problem], index) => `${label(index)}\n  ${problem?.message}`).join('\n'));
 });

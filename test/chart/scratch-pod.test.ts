@@ -21,7 +21,7 @@ import { readValues } from './values.ts';
  */
 
 const COMPONENTS = ['drill', 'browse'] as const;
-const IMAGE = 'registry.example.com/kube-apiserver:v1.36.3';
+const IMAGE = 'registry.example.com/kube-apiserver:v1.37.4';
 const SCRATCH = {
   drill: {
     enabled: true,

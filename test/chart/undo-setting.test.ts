@@ -40,7 +40,7 @@ async function install(version: HelmVersion, values: object, ...flags: string[])
   };
 }
 
-for (const version of ['3.19', '4.3'] as const) {
+for (const version of ['3.22', '4.3'] as const) {
   test(`with Helm ${version}, null ends a pin, an affinity and a label, and {} does not`, async () => {
     const { installed, upgrade } = await install(version, {});
     const pinned = await upgrade({}, ...PIN);

@@ -41,7 +41,7 @@ for (const version of HELM_VERSIONS) {
       assert.deepEqual(getDesiredState(back), getDesiredState(fresh));
 
       const rollback = release.helm('rollback', RELEASE, '2');
-      if (version === '3.19') {
+      if (version === '3.22') {
         // A bug of Helm, and the README's workaround.
         await assert.rejects(rollback, /no PersistentVolumeClaim with the name/);
         await release.upgrade();

@@ -20,7 +20,7 @@ export const ALL_KINDS = {
   etcd: { tls: { existingSecret: 'etcd-client' } },
   backup: { persistence: { enabled: true } },
   guard: { staticPod: { enabled: true } },
-  drill: { enabled: true, kubernetes: { image: 'kube-apiserver:v1.36.3' } },
+  drill: { enabled: true, kubernetes: { image: 'kube-apiserver:v1.37.4' } },
   browse: { enabled: true },
   prometheusRule: { enabled: true },
   dashboard: { enabled: true },

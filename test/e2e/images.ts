@@ -14,11 +14,11 @@ export const IMAGE = 'localhost/etcd-upkeep:e2e';
 /** The image that holds a pod's namespaces while its containers come and go. */
 export const PAUSE = 'localhost/pause:1';
 /** The chart's default `drill.image`, with the layout of the official etcd image. */
-export const DRILL_ETCD = 'quay.io/coreos/etcd:v3.7.3';
+export const DRILL_ETCD = 'quay.io/coreos/etcd:v3.7.5';
 /** The etcd of the control planes. */
 export const ETCD = 'quay.io/coreos/etcd:v3.6.16';
 /** The image that the chart picks for this Kubernetes version, with the layout of the official one. */
-export const KUBE_APISERVER = 'registry.k8s.io/kube-apiserver:v1.36.3';
+export const KUBE_APISERVER = 'registry.k8s.io/kube-apiserver:v1.37.4';
 
 const ARCHIVES = join(CACHE, 'archives');
 const STEP_TIMEOUT_MS = 5 * 60_000;

@@ -117,7 +117,7 @@ test('the chart can be installed, upgraded with other values and rolled back', a
 
 test('the chart also works with Helm 3', async () => {
   await upgrade(node, {
-    helm: '3.19',
+    helm: '3.22',
     values: { clusterName: 'mine', schedule: '3 4 * * *', backoffLimit: 0 },
   });
   assert.equal(await readSchedule(), '3 4 * * *');

@@ -28,7 +28,7 @@ async function assertBacksUpTo(directory: string): Promise<void> {
 /** A directory of the node stands for an NFS export, because the test machine's kernel may have no NFS client. */
 const toShare = (path: string) => [{ name: 'nas', hostPath: { path, type: 'DirectoryOrCreate' } }];
 
-for (const helm of ['3.19', '4.3'] as const) {
+for (const helm of ['3.22', '4.3'] as const) {
   const share = `/var/backups/nas-${helm}`;
   const mounted = { extraVolumes: toShare(share), extraVolumeMounts: [{ name: 'nas', mountPath: '/nas' }] };
   for (const [store, more] of [

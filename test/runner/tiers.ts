@@ -60,7 +60,7 @@ const API: Tool[] = [
   () => kubernetes('kube-apiserver'),
   () => kubernetes('kubectl'),
   () => helm('4.3'),
-  () => helm('3.19'),
+  () => helm('3.22'),
 ];
 const OLDER_API: Tool = () => kubernetes('kube-apiserver', '1.32.3');
 const CONTROLLERS: Tool[] = [() => kubernetes('kube-controller-manager'), () => kubernetes('kube-scheduler')];

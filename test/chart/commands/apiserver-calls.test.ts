@@ -88,7 +88,7 @@ async function assertReadOnly(api: ScratchApiServer): Promise<void> {
   assert.equal(await api.send('GET', '/api/v1/namespaces'), 200);
 }
 
-for (const version of ['1.36.3', '1.32.3'] as const) {
+for (const version of ['1.37.4', '1.32.3'] as const) {
   test(`with the drill's flags, kube-apiserver ${version} reaches no address and refuses all changes`, async () => {
     await using listeners = await listenForCalls();
     await putCallingObjects(etcd, listeners);

@@ -157,7 +157,7 @@ test('a drill checks that every object is served, and reports what it cannot com
   await using api = await startScratchApiServer({ etcd });
   const { revision } = await etcd.member(0).status();
   const { report } = await drill(plain, api);
-  assert.equal(report.version, 'v1.36.3');
+  assert.equal(report.version, 'v1.37.4');
   assert.equal(report.secretsRead, 3);
   const counted = (name: string) => {
     const { stored, served, result } = getRow(report, name);

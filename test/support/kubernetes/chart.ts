@@ -7,10 +7,10 @@ import { type HelmVersion, helm } from '../tools/tools.ts';
 import { cacheRender } from './render-cache.ts';
 
 export const CHART = join(REPOSITORY, 'chart');
-export const HELM_VERSIONS: readonly HelmVersion[] = ['4.3', '3.19'];
+export const HELM_VERSIONS: readonly HelmVersion[] = ['4.3', '3.22'];
 
 /** Alternates between the versions, for a table whose rows do not each need both. */
-export const pickHelm = (index: number): HelmVersion => (index % 2 === 0 ? '4.3' : '3.19');
+export const pickHelm = (index: number): HelmVersion => (index % 2 === 0 ? '4.3' : '3.22');
 
 /** Skips OpenAPI validation, which is half of helm's work, in tests that are about something else. */
 export const SKIP_OPENAPI = '--disable-openapi-validation';

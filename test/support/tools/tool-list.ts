@@ -3,9 +3,9 @@
  * one that does not store a learner's promotion. Kubernetes' programs are built from one repository, whose parts have to be of exactly one release.
  */
 export type EtcdVersion = '3.4' | '3.5' | '3.5.4' | '3.5.16' | '3.6' | '3.7';
-export type HelmVersion = '3.19' | '4.3';
+export type HelmVersion = '3.22' | '4.3';
 
-export const KUBERNETES_VERSION = '1.36.3';
+export const KUBERNETES_VERSION = '1.37.4';
 /** An API server from before 1.33 keeps the addresses of Services as one key instead of objects. */
 export type KubernetesVersion = typeof KUBERNETES_VERSION | '1.32.3';
 
@@ -130,7 +130,7 @@ export const ACTIONLINT: Tool = {
 /** The S3 server of the tests, on a directory. */
 export const VERSITYGW: Tool = {
   name: 'versitygw',
-  version: '1.8',
+  version: '1.12',
   versionArgs: ['--version'],
   package: 'github.com/versity/versitygw/cmd/versitygw',
   stamps: ['main.Version'],
@@ -174,19 +174,20 @@ export const AZURITE: Tool = {
   npm: 'azurite',
 };
 
-/** Docker Compose as a program of its own; 5.0 leaves building images to others, and takes half the time to build. */
+/** Docker Compose as a program of its own, in the newest version of conda-forge. */
 export const DOCKER_COMPOSE: Tool = {
   name: 'docker-compose',
-  version: '5.0',
+  version: '5.5',
   versionArgs: ['version'],
   package: 'github.com/docker/compose/v5/cmd',
   stamps: ['github.com/docker/compose/v5/internal.Version'],
+  conda: 'docker-compose',
   takes: '2 minutes',
 };
 
 export const CRICTL: Tool = {
   name: 'crictl',
-  version: '1.36.0',
+  version: '1.37.0',
   versionArgs: ['--version'],
   package: 'sigs.k8s.io/cri-tools/cmd/crictl',
   stamps: ['sigs.k8s.io/cri-tools/pkg/version.Version'],

@@ -72,7 +72,7 @@ function buildStatus(random: Random, time: string): Json {
       containerRuntimeVersion: 'containerd://2.1.4',
       kernelVersion: '6.8.0-1031-cloud',
       kubeProxyVersion: '',
-      kubeletVersion: 'v1.36.3',
+      kubeletVersion: 'v1.37.4',
       machineID: fakeUid(random),
       operatingSystem: 'linux',
       osImage: 'Debian GNU/Linux 12 (bookworm)',
