@@ -235,7 +235,7 @@ backup:
   lossThreshold: 0.5
   # -- Also suspect a loss of data if many applications are gone, although most lasting keys remain. Turn it off if you delete applications routinely.
   lossApplications: true
-  # -- kubelet's eviction threshold, as the free fraction of its disk. On that disk, a backup replaces the oldest ones to stay above it. 0 turns that off.
+  # -- kubelet's eviction threshold, as the free fraction of its disk. Near it, each backup on that disk replaces an older one. 0 reserves nothing for kubelet.
   evictionThreshold: 0.15
   # -- age public keys for encryption. Either all are post-quantum (`age1pq1...`), or all are classic (`age1...`).
   ageRecipients: []
@@ -591,6 +591,12 @@ prometheusRule:
       labels: {}
       annotations: {}
     EtcdUpkeepCopyFailed:
+      enabled: true
+      severity: warning
+      for: 15m
+      labels: {}
+      annotations: {}
+    EtcdUpkeepStoreLimited:
       enabled: true
       severity: warning
       for: 15m

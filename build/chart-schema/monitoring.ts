@@ -70,6 +70,7 @@ const alerts = object({
   EtcdUpkeepBackupShrank: alert,
   EtcdUpkeepRunSlow: alert,
   EtcdUpkeepCopyFailed: alert,
+  EtcdUpkeepStoreLimited: alert,
   EtcdUpkeepCertificateExpiring: alert,
   EtcdUpkeepBackupNoSuccess: alert,
   EtcdUpkeepBackupNotSeen: alertAfterThreshold,

@@ -139,6 +139,17 @@
           The last run of etcd-upkeep on {{ $cluster }} could not copy its backup to the second store
         description: >-
           The backup is only in the first store. The run's report gives the cause. The next run copies the missing backups.
+    - alert: EtcdUpkeepStoreLimited
+      expr: |-
+        max by (cluster) (
+          {{- include "etcd-upkeep.newestRun" (dict "metric" (printf "etcd_upkeep_store_limited%s" $selector) "selector" $selector) | nindent 10 }}
+        ) == 1
+      annotations:
+        summary: >-
+          The disk with the backups of {{ $cluster }} has no room for all that the rules keep
+        description: >-
+          Each new backup replaces an older one, and a growing database can make kubelet evict pods. The last run's warning
+          store-full names the node. Free up space there, move the backups, or lower the rules. Then start a run manually.
     - alert: EtcdUpkeepCertificateExpiring
       expr: |-
         min by (cluster) (

@@ -321,6 +321,12 @@ prometheusRule:
       for: 15m
       labels: {}
       annotations: {}
+    EtcdUpkeepStoreLimited:
+      enabled: true
+      severity: warning
+      for: 15m
+      labels: {}
+      annotations: {}
     EtcdUpkeepCertificateExpiring:
       enabled: true
       severity: warning

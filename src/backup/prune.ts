@@ -28,6 +28,8 @@ export const LIMITS: Limits = { removals: 500, foreign: 1000 };
 export interface Outdated {
   /** The backups that no rule keeps. The manifest of each shows that it belongs to this cluster. */
   remove: CatalogEntry[];
+  /** Whether one of them is a scheduled backup, and not a rescue backup or a remnant. */
+  hasScheduled: boolean;
   /**
    * The number of kept backups, including held and future ones. Only the manifests of those that a rule counts were read.
    */
@@ -114,6 +116,7 @@ export async function findOutdatedInListing(
 
   return {
     remove,
+    hasScheduled: !found.every(stays),
     kept: complete.filter((entry) => stays(entry) && getKind(entry) !== 'ignored').length,
     rescues: rescues.filter(stays),
     held: held.map((entry) => ({ name: entry.name, reason: search.findings.get(entry)?.reason ?? '' })),

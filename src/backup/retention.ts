@@ -128,6 +128,17 @@ export function mapKeepingRules(
   return rules;
 }
 
+/**
+ * Sorts backups in the order in which they give way on a full disk: by the coarsest rule that keeps each, and then the oldest
+ * first. `last` and `hourly` count as one rule. `sorted` is as for `mapKeepingRules`.
+ */
+export function sortByFinestRule(sorted: readonly CatalogEntry[], keep: KeepPolicy): CatalogEntry[] {
+  const rules = mapKeepingRules(sorted, keep);
+  const rank = (backup: CatalogEntry): number =>
+    ['daily', 'weekly', 'monthly'].indexOf(rules.get(backup)?.at(-1) ?? '');
+  return sorted.toReversed().toSorted((a, b) => rank(a) - rank(b));
+}
+
 /** Formats the rules that are on as their variables. Empty if all backups are kept. */
 export const formatRules = (keep: KeepPolicy): string =>
   RULES.filter(({ name }) => keep[name] > 0)

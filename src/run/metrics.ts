@@ -70,6 +70,11 @@ export const RUN_METRICS: readonly Metric<Report>[] = [
     values: ({ backups }) => [[backups]],
   },
   {
+    name: 'store_limited',
+    help: 'Whether a full disk made the last run replace a backup that the rules keep, or use the soft reserve: 1 or 0.',
+    values: ({ backup, limitedBySpace }) => [[backup && (limitedBySpace ? 1 : 0)]],
+  },
+  {
     name: 'suspected_losses',
     help: 'Backups that are held because data may have been lost after them, as of the last run.',
     values: ({ suspectedLosses }) => [[suspectedLosses?.length]],

@@ -29,7 +29,7 @@ export const toSecondPass = ({ warnings, ...first }: RunState): RunState => ({
   members: new Map(),
   warnings: warnings.filter(({ code }) => code !== 'quota-nearly-full'),
   measuringLeftMs: undefined,
-  room: undefined,
+  deletedFirst: undefined,
 });
 
 /** Combines both passes. The second one counts, but what the first one has done stays in the report. */

@@ -60,8 +60,10 @@ export interface StepResults {
   compaction?: CompactionReport;
   /** The last revision for which etcd has confirmed a compaction by this run. */
   compactedTo?: number;
-  /** Set if the backup might not have fitted into the store. */
-  room?: Room | undefined;
+  /** The outdated backups that were deleted before the backup. Set if that might not have fitted into the store. */
+  deletedFirst?: { count: number; hasScheduled: boolean } | undefined;
+  /** Whether the backup has replaced one that the rules keep. */
+  hasReplaced?: boolean;
   /** Set if a shared disk has no room for all backups. `wanted` is 0 if the rules keep all. `isNew` is true once a week. */
   limitedBySpace?: { backups: number; wanted: number; isNew: boolean };
   /** The objects that were deleted because live data filled the quota. */
@@ -73,25 +75,6 @@ export interface StepResults {
   membersAfter?: readonly Member[];
   /** Missing if there is no second store, or nothing to copy. */
   copy?: CopyReport;
-}
-
-/** What a run has done about a store that is nearly full. */
-export interface Room {
-  /** The number of old backups that were deleted before the backup. */
-  deleted: number;
-  /** The number of deleted backups that the rules would have kept. */
-  replaced: number;
-  /** Set if etcd or kubelet shares the disk. */
-  shared?: {
-    /** The size of all backups from which they use the soft reserve, or more of it than before. */
-    maxBytes: number;
-    /** Whether that reserve was free before the backup. */
-    wasAbove: boolean;
-    /** Whether the backup replaces one that the rules keep, or uses that reserve. */
-    isShort: boolean;
-    /** False if that was already so for the previous backup, in this week. */
-    isNew: boolean;
-  };
 }
 
 export const createRunState = (version: string, startedAt: Date): RunState => ({

@@ -29,9 +29,10 @@ export interface Store {
   /**
    * Begins a new file, which is not visible yet.
    * @param expectedBytes the size of a large file, which it may exceed by 1 %
+   * @param owner eight hex digits, by which `removeLeftovers` recognizes the unfinished file in a directory
    * @throws StoreError `too-large` if the store does not accept a file of that size
    */
-  create(name: string, expectedBytes?: number): Promise<PendingFile>;
+  create(name: string, expectedBytes?: number, owner?: string): Promise<PendingFile>;
   /**
    * Writes a small text file atomically.
    * @param summary a line of ASCII for `readArchiveState`
@@ -58,7 +59,7 @@ export interface Store {
    * file was to get; the store recognises its own probes by itself.
    * @returns the names of what was removed
    */
-  removeLeftovers(olderThanMs: number, isOurs: (name: string) => boolean): Promise<string[]>;
+  removeLeftovers(olderThanMs: number, isOurs: (name: string, owner?: string) => boolean): Promise<string[]>;
 }
 
 /** One file in a cluster's directory of the store. */

@@ -342,6 +342,10 @@ export const CASES: Record<string, Record<string, Case>> = {
     'when the last run did not copy': fires(reported('copy_success', 0), '30m', warning(A)),
     'not when it did': quiet(reported('copy_success', 1), '30m'),
   },
+  EtcdUpkeepStoreLimited: {
+    'when a full disk limited the last run': fires(reported('store_limited', 1), '30m', warning(A)),
+    'not when it did not': quiet(reported('store_limited', 0), '30m'),
+  },
   EtcdUpkeepCertificateExpiring: {
     'within 14 days': fires(expires(13), '30m', warning(A)),
     'after the expiry': fires(expires(0), '30m', warning(A)),

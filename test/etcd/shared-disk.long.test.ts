@@ -2,86 +2,23 @@ import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
-import type { Report } from '../../src/run/report.ts';
-import { listBackups } from '../support/backups/dated-store.ts';
 import { setAlarm } from '../support/etcd/alarm.ts';
-import { startCluster } from '../support/etcd/cluster.ts';
+import { readRevision } from '../support/etcd/compaction.ts';
 import { deleteAll, fill } from '../support/etcd/fill.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
-import { shiftClock } from '../support/process/fake-clock.ts';
-import { runJob } from '../support/process/run-job.ts';
+import { startJob } from '../support/process/run-job.ts';
 import { assertSteps } from '../support/run/assertions.ts';
-import { checkSpace, createPod } from '../support/run/node-disk.ts';
-import { getReport } from '../support/run/report.ts';
-import { startWebhook } from '../support/run/webhook.ts';
-import { createExt4Disk, WITH_LOOP } from '../support/stores/ext4-disk.ts';
+import { hasMessage } from '../support/run/log-lines.ts';
+import { checkSpace } from '../support/run/node-disk.ts';
+import { createNode, DATA, SIZE } from '../support/run/shared-disk.ts';
+import { WITH_LOOP } from '../support/stores/ext4-disk.ts';
 import { flipBit } from '../support/util/chunks.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { MIB } from '../support/util/units.ts';
 
-// On a disk that kubelet or etcd shares, a reserve limits how many backups are kept, and does not stop the newest.
+// A disk that kubelet or etcd shares stops the store from growing, and never shrinks it.
 
-const GIB = 1024 * MIB;
 const NIGHTS = 30;
-/** The database, and a backup of it. */
-const SIZE = 4.2e6;
-const DATA = { keys: 200, valueBytes: 20_000 };
-
-type Env = Record<string, string>;
-
-/** A node with a disk of 40 GiB, and the default rules. */
-async function createNode(t: TestContext, settings: Env = {}, { hasEtcd = false, size = 1 } = {}) {
-  const stack = new AsyncDisposableStack();
-  const disk = stack.use(await createExt4Disk(40 * GIB));
-  const quotaBytes = 32 * MIB;
-  const cluster = stack.use(await startCluster({ size, quotaBytes, ...(hasEtcd && { dataDir: disk.path }) }));
-  const chat = stack.use(await startWebhook());
-  await fill(cluster, DATA);
-  await waitForStableSize(cluster);
-  // With a shifted clock, a guessed directory would look like an old copy.
-  const own = hasEtcd && { ETCD_DATA_DIR: cluster.member(0).dataDir };
-  const env: Env = { ...(await createPod(cluster, disk)), ...chat.env, ...own, ...settings };
-  const reports: Report[] = [];
-  let day = 0;
-  const today = async (): Promise<Env> => ({ ...env, ...(await shiftClock(day)) });
-  const list = async () =>
-    (await listBackups({ path: String(env.BACKUP_STORE), async [Symbol.asyncDispose]() {} })).toSorted();
-
-  /** Runs a command at the current date. */
-  async function run(more: Env = {}, command = 'run'): Promise<Report> {
-    const report = getReport(await runJob({ ...(await today()), ...more }, { args: [command] }));
-    reports.push(report);
-    return report;
-  }
-  async function passNights(count: number, before?: () => Promise<unknown>): Promise<void> {
-    for (let night = 0; night < count; night += 1) {
-      day += 1;
-      await before?.();
-      await run();
-    }
-    const [exits, kept] = [reports.map(({ exitCode }) => exitCode).join(''), (await list()).length];
-    t.diagnostic(
-      `exit codes ${exits}, ${kept} backups, ${((await disk.readFree()) / disk.size).toFixed(5)} free`,
-    );
-    assert.match(exits, /^0+$/);
-  }
-  /** Leaves this share of the disk free, and room for so many backups. */
-  const leave = (share: number, backups = 0) => disk.leaveFree(share * disk.size + MIB + backups * SIZE);
-  const isAbove = async (share: number) => (await disk.readFree()) >= share * disk.size;
-  return Object.assign(stack, {
-    disk,
-    cluster,
-    chat,
-    env,
-    reports,
-    today,
-    list,
-    run,
-    passNights,
-    leave,
-    isAbove,
-  });
-}
 
 describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
   test('with room for five and a half backups, every night succeeds, and the chat hears of it once a week', async (t) => {
@@ -89,21 +26,18 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     await node.leave(0.15, 5.5);
     await node.passNights(NIGHTS, async () => assert.ok(await node.isAbove(0.15)));
     const { reports } = node;
-    assert.deepEqual(
-      await node.list(),
-      reports.slice(-5).map(({ backup }) => backup?.name),
-    );
+    assert.deepEqual(await node.listAges(), [16, 9, 1, 0]);
     assert.ok(reports.every(({ warningCodes }) => warningCodes.join() === 'store-full'));
-    assert.equal(reports[4]?.limitedBySpace, undefined);
-    assert.deepEqual(reports[5]?.limitedBySpace, { backups: 5, wanted: 10, isNew: true });
-    assertMentions(reports[5].warnings[0], 'cp-2', '/on/node', 'kubelet');
+    assert.equal(reports[3]?.limitedBySpace, undefined);
+    assert.deepEqual(reports[4]?.limitedBySpace, { backups: 4, wanted: 10, isNew: true });
+    assertMentions(reports[4].warnings[0], 'cp-2', '/on/node', 'kubelet');
     const posted = node.chat.take();
     assert.ok(posted.length >= 4 && posted.length <= 5, String(posted.length));
-    assertMentions(posted[0]?.text, 'store-full', '5 backups', 'about 10');
+    assertMentions(posted[0]?.text, 'store-full', '4 backups', 'about 10');
     assert.equal(await checkSpace(await node.today()), 'warning');
 
     // Each part of the advice ends the warning.
-    const lower = { BACKUP_KEEP_LAST: '5' };
+    const lower = { BACKUP_KEEP_LAST: '4' };
     for (let count = 0; count < 2; count += 1) assert.deepEqual((await node.run(lower)).warnings, []);
     assert.ok(await node.isAbove(0.15));
     await node.leave(0.2);
@@ -117,7 +51,7 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     assert.ok(node.reports.every(({ warnings }) => warnings.length === 0));
     const { length } = await node.list();
     assert.ok(length >= 9);
-    await node.leave(0.05, 0.5);
+    await node.leave(0.05, 1.5);
     await node.passNights(3);
     assert.ok(await node.isAbove(0.05));
   });
@@ -140,7 +74,7 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
   for (const [what, share, backups] of [
     ['keeps it just above the threshold', 0.15, 0.1],
     ['keeps it just below the threshold', 0.15, -1.5],
-    ['leaves half a backup', 0, 0.5],
+    ['leaves one and a half backups', 0, 1.5],
   ] as const)
     test(`a process that ${what} does not empty the store`, async (t) => {
       await using node = await createNode(t);
@@ -158,14 +92,16 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     assert.deepEqual(await node.list(), before);
   });
 
-  test('a database that grows fivefold replaces as many backups as it needs', async (t) => {
+  test('a database that grows fivefold costs no backup, and the warning comes before the threshold', async (t) => {
     await using node = await createNode(t);
     await node.leave(0.15, 12.5);
     await node.passNights(9);
     await fill(node.cluster, { ...DATA, prefix: '/registry/secrets/', keys: 4 * DATA.keys });
     await waitForStableSize(node.cluster);
-    await node.passNights(NIGHTS - 9, async () => assert.ok(await node.isAbove(0.15)));
-    assert.equal((await node.list()).length, 2);
+    const { length } = await node.list();
+    await node.passNights(NIGHTS - 9, async () => assert.equal((await node.list()).length, length));
+    assert.ok(node.reports.slice(9).every(({ warningCodes }) => warningCodes.includes('store-full')));
+    assert.ok(!(await node.isAbove(0.15)));
   });
 
   test('the backup before a loss of data stays, and so does a held one', async (t) => {
@@ -233,7 +169,6 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     }
     await node.leave(0.15, 0.5);
     await node.passNights(1);
-    assertMentions(node.reports.at(-1)?.steps.backup.reason, '1 old backup');
     assert.deepEqual((await node.list()).slice(0, -1), scheduled);
   });
 
@@ -255,6 +190,93 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     const reserved = 5 * 64e6 + 1.15 * SIZE;
     await node.disk.leaveFree(reserved + 3.5 * SIZE);
     await node.passNights(8, async () => assert.ok((await node.disk.readFree()) > reserved));
+    assert.equal((await node.list()).length, 2);
+  });
+
+  test('a held backup replaces none', async (t) => {
+    await using node = await createNode(t);
+    await node.passNights(4);
+    await node.leave(0.15, 0.5);
+    await node.run({ BACKUP_HOLD: 'upgrade' });
+    assert.equal((await node.list()).length, 5);
+  });
+
+  test('at the hard reserve the backup fails, and lower rules end that', async (t) => {
+    await using node = await createNode(t);
+    await node.passNights(5);
+    await node.leave(0, 0.5);
+    assert.equal((await node.run()).errorCode, 'store-full');
+    assert.equal((await node.list()).length, 5);
+    assertSteps(await node.run({ BACKUP_KEEP_LAST: '3' }), { backup: 'done' });
     assert.equal((await node.list()).length, 3);
+  });
+});
+
+describe('a store of three weeks on a tight disk', { ...WITH_LOOP, concurrency: 1 }, () => {
+  /** The rules keep nine or ten backups. */
+  async function createFullNode(t: TestContext, backups: number) {
+    const node = await createNode(t);
+    await node.passNights(23);
+    await node.leave(0.15, backups);
+    return Object.assign(node, { count: (await node.list()).length });
+  }
+  async function assertKept(node: Awaited<ReturnType<typeof createFullNode>>): Promise<void> {
+    const ages = await node.listAges();
+    assert.ok(ages.length >= node.count && Math.max(...ages) >= 15, ages.join());
+  }
+
+  test('a write loop that compresses well costs no backup', async (t) => {
+    await using node = await createFullNode(t, 3.5);
+    const loop = {
+      prefix: '/registry/loop/',
+      keys: 1,
+      valueBytes: 100_000,
+      overwrites: 10,
+      compressible: true,
+    };
+    while ((await waitForStableSize(node.cluster)) < 0.76 * 32 * MIB) await fill(node.cluster, loop);
+    await node.passNights(1);
+    await assertKept(node);
+    await node.passNights(NIGHTS - 1, () => assertKept(node));
+  });
+
+  test('a day of many Events costs no backup', async (t) => {
+    await using node = await createFullNode(t, 3.5);
+    await fill(node.cluster, { ...DATA, prefix: '/registry/events/', keys: 5 * DATA.keys });
+    await waitForStableSize(node.cluster);
+    await node.passNights(1);
+    await assertKept(node);
+    await deleteAll(node.cluster, '/registry/events/');
+    await node.cluster.etcdctl('compact', '--physical', String(await readRevision(node.cluster)));
+    await node.cluster.etcdctl('defrag');
+    await node.passNights(NIGHTS - 1, () => assertKept(node));
+  });
+
+  test('hourly backups replace each other, and not the weekly ones', async (t) => {
+    await using node = await createFullNode(t, 1.5);
+    const hourly = { BACKUP_KEEP_HOURLY: '24', BACKUP_KEEP_DAILY: '7', BACKUP_KEEP_WEEKLY: '4' };
+    for (let hour = 0; hour < 12; hour += 1) {
+      node.wait(1);
+      assertSteps(await node.run(hourly, 'backup'), { backup: 'done' });
+    }
+    await node.passNights(0);
+    await assertKept(node);
+    assert.ok((await node.listAges()).filter((age) => age === 0).length <= 3);
+    await node.passNights(NIGHTS, () => assertKept(node));
+  });
+
+  test('runs that are killed in their read-back delete nothing, while logs grow', async (t) => {
+    await using node = await createFullNode(t, 0.5);
+    for (let night = 0; night < 14; night += 1) {
+      node.wait(24);
+      await node.leave(0.15, 0.5);
+      await using job = await startJob({ ...(await node.today()), LOCK_TTL: '2s', LOCK_WAIT: '30s' });
+      await job.waitForLine(hasMessage('backup written, reading it back'));
+      job.kill('SIGKILL');
+    }
+    await node.passNights(0);
+    await assertKept(node);
+    await node.run({ LOCK_WAIT: '30s' });
+    await node.passNights(NIGHTS - 15, () => assertKept(node));
   });
 });

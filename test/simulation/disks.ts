@@ -9,6 +9,8 @@ export interface Disk {
   state: 'up' | 'down' | 'read-only' | 'append-only';
   /** The bytes that its snapshots may take. By default, there is no limit. */
   capacity?: number | undefined;
+  /** Set if etcd uses the disk too, so that it has a soft reserve. */
+  isShared?: boolean;
 }
 
 export const sumSnapshotBytes = ({ files }: Disk): number =>

@@ -1,6 +1,7 @@
 import { createRandom, type Random } from '../support/util/random.ts';
 import { DAY_MS, HOUR_MS } from '../support/util/units.ts';
 import { WORKLOAD_RESOURCES } from './objects.ts';
+import { RESERVES } from './product.ts';
 import { NODES, World } from './world.ts';
 
 const EVENTS = 40;
@@ -22,6 +23,8 @@ export async function simulate(seed: number, events = EVENTS): Promise<World> {
   );
 
   const hasPreviews = seed % 2 === 0 && !world.layout.isPlain;
+  // With random numbers of their own, tight disks change no other event.
+  const forDisks = seed % 5 === 1 && createRandom(seed + 1);
 
   // A scheduler may prefer one node for months.
   const stickiness = random.pick([0, 0.7, 0.95]);
@@ -29,12 +32,24 @@ export async function simulate(seed: number, events = EVENTS): Promise<World> {
   for (let count = 0; count < events; count += 1) {
     if (random.next() >= stickiness) node = random.pick(NODES);
     world.wait(random.pick(PAUSES));
+    if (forDisks) tightenDisk(world, node, forDisks);
     await random.pick(choices)(node);
     if (hasPreviews && count % 5 === 0) await raiseFalseAlarm(world, node);
   }
 
   await settle(world);
   return world;
+}
+
+/** The database changes its size, and other files take the disk to its soft reserve, into it, or to the hard one. */
+function tightenDisk(world: World, node: string, random: Random): void {
+  const stored = random.pick([100, 110, 500, 2000]);
+  if (random.next() < 0.3) world.resize({ stored, file: stored * random.pick([1, 6]) });
+  if (random.next() < 0.3)
+    world.fillDisk(
+      node,
+      random.pick([RESERVES.soft, RESERVES.soft, RESERVES.hard]) + random.below(4 * stored),
+    );
 }
 
 async function raiseFalseAlarm(world: World, node: string): Promise<void> {

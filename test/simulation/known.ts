@@ -25,7 +25,8 @@ export const FIXED_SEEDS = new Set([...listSeeds(1, 2000), ...KNOWN_VIOLATIONS.k
  * rules, and a job that fails every night hides real failures.
  */
 export function isAccepted(seed: number, violations: ReadonlySet<Rule>): boolean {
-  if (!FIXED_SEEDS.has(seed)) return !violations.has('kept') && !violations.has('hold');
+  if (!FIXED_SEEDS.has(seed))
+    return !violations.has('kept') && !violations.has('hold') && !violations.has('space');
   const known = KNOWN_VIOLATIONS.get(seed) ?? [];
   return violations.size === known.length && known.every((rule) => violations.has(rule));
 }

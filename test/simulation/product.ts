@@ -1,4 +1,6 @@
 import { createHash } from 'node:crypto';
+import { statSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { formatBackupName } from '../../src/backup/catalog.ts';
 import { writeManifest } from '../../src/backup/publish.ts';
 import { checkSpace } from '../../src/backup/write.ts';
@@ -10,12 +12,13 @@ import { Failure, ignoreStoreFailure, isFailure } from '../../src/errors.ts';
 import { listRestorableBackups } from '../../src/restore/backups.ts';
 import { announceBackup, checkForLoss } from '../../src/run/loss.ts';
 import { RunRecorder } from '../../src/run/recorder.ts';
+import { checkReserve } from '../../src/run/space/reserve.ts';
 import { makeRoom } from '../../src/run/space/room.ts';
 import { copyToSecondStore } from '../../src/run/steps/copy.ts';
 import { prune } from '../../src/run/steps/prune.ts';
 import { openStore } from '../../src/storage/open.ts';
 import { buildManifest, deriveNameFields } from '../support/backups/sample-manifest.ts';
-import { fuse, Killed } from './disks.ts';
+import { fuse, getDisk, Killed } from './disks.ts';
 import { connect, type Etcd, reachable, write } from './etcd.ts';
 import { countAll, countByResource, type Objects } from './objects.ts';
 
@@ -24,10 +27,17 @@ import { countAll, countByResource, type Objects } from './objects.ts';
 export type Env = Record<string, string>;
 export type RunKind = 'run' | 'backup' | 'guard';
 
-const DATA = 'bytes';
-const STORED = { size: DATA.length, sha256: createHash('sha256').update(DATA).digest('hex') };
-/** With its headroom, a snapshot of this size needs as much space as a stored one takes. */
-const DB_SIZE = DATA.length - 1;
+/** The sizes of the database file and of its backup. */
+export interface Sizes {
+  file: number;
+  stored: number;
+}
+
+/** With its headroom, this file needs as much space as its backup takes. */
+export const USUAL_SIZES: Sizes = { file: 4, stored: 5 };
+const IN_USE = 10_000;
+/** What a disk keeps free for etcd: two WAL files, and a copy of the data in use. */
+export const RESERVES = { hard: 128e6, soft: 128e6 + 1.15 * IN_USE };
 const ignore = (): void => undefined;
 const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
@@ -64,7 +74,7 @@ export type RunResult = Awaited<ReturnType<typeof run>>;
 let lease = 0;
 
 /** The steps of a run that concern stored backups, in their order. */
-export async function run(etcd: Etcd, env: Env, kind: RunKind, hold?: string) {
+export async function run(etcd: Etcd, env: Env, kind: RunKind, hold?: string, sizes = USUAL_SIZES) {
   const isRescue = kind === 'guard';
   // The chart does not tell the guard about the second store.
   const config = {
@@ -73,15 +83,20 @@ export async function run(etcd: Etcd, env: Env, kind: RunKind, hold?: string) {
   };
   const { signal } = new AbortController();
   const recorder = new RunRecorder('0.0.0', new Date(), undefined);
+  const store = await openStore(config.backup.store, 'prod', signal);
+  const data = 'x'.repeat(sizes.stored);
   const cluster = {
     id: etcd.id,
-    members: [{ id: '1', status: { dbSize: DB_SIZE } }],
+    members: [{ id: '1', status: { dbSize: sizes.file, dbSizeInUse: IN_USE } }],
+    disk: getDisk(store.location).isShared && {
+      device: statSync(dirname(store.location)).dev,
+      memberId: '1',
+    },
     alarms: [],
     leaderId: '1',
     hashes: { kind: 'agreed' },
     lineage: etcd.lineage,
   };
-  const store = await openStore(config.backup.store, 'prod', signal);
   const task = {
     log,
     recorder,
@@ -102,7 +117,7 @@ export async function run(etcd: Etcd, env: Env, kind: RunKind, hold?: string) {
     ...deriveNameFields(name),
     cluster: { name: 'prod', id: etcd.id },
     node: config.nodeName ?? 'any',
-    stored: STORED,
+    stored: { size: data.length, sha256: createHash('sha256').update(data).digest('hex') },
     ...countObjects(etcd.objects),
     raftAppliedIndex: etcd.raftIndex,
     lock: { id: lease.toString(16), revision: etcd.revision },
@@ -115,9 +130,10 @@ export async function run(etcd: Etcd, env: Env, kind: RunKind, hold?: string) {
   try {
     await makeRoom(partial(task)).catch(ignoreStoreFailure);
     await store.prepare();
-    await checkSpace(store, DB_SIZE);
+    await checkSpace(store, sizes.file);
+    if (cluster.disk) await checkReserve(store, { bytes: RESERVES.hard, reason: 'for etcd' }, data.length);
     const { manifest, losses } = await checkForLoss(partial(task), unchecked);
-    await store.writeText(name, DATA);
+    await store.writeText(name, data);
     await writeManifest(store, manifest);
     result.isStored = true;
     result.waits = losses?.compactionWaits === true;

@@ -5,6 +5,8 @@ export const RULES = {
   quiet: 'a cluster that lost nothing raises no alarm',
   compaction: 'a loss postpones compaction once, unless the previous run has waited',
   hold: "an operator's hold ends only when the operator ends it",
+  space:
+    'a tight disk costs a run at most one backup, in exchange for its own, and only if the rules delete none',
   end: 'after the advised releases, the alarms end',
 };
 export type Rule = keyof typeof RULES;

@@ -6,6 +6,7 @@ import { chooseRevision } from '../../src/restore/plan/backup.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { DAY_MS } from '../support/util/units.ts';
 import { type Disk, disks, fuse, getDisk, sumSnapshotBytes } from './disks.ts';
+import { watchDeletions } from './deletions.ts';
 import { copyEtcd, createEtcd, type Etcd, write } from './etcd.ts';
 import { Judge } from './judge.ts';
 import type { TakenBackup } from './losses.ts';
@@ -43,6 +44,7 @@ export class World {
   #beforeRestore: { etcd: Etcd; position: Judge['position'] } | undefined;
   #clone: Etcd | undefined;
   #restores = 0;
+  #sizes = product.USUAL_SIZES;
 
   constructor(layout: Layout) {
     disks.clear();
@@ -74,9 +76,13 @@ export class World {
     if (this.layout.isCompacted) this.etcd.compacted = this.etcd.revision;
     const content = copyEtcd(this.etcd);
     this.judge.beforeRun();
+    const run = (etcd: Etcd) => product.run(etcd, { ...this.#env(node), ...rules }, kind, hold, this.#sizes);
+    const watched = await watchDeletions(this.disk(node), () => run(copyEtcd(this.etcd)));
     fuse.writesLeft = killedAt;
-    const result = await product.run(this.etcd, { ...this.#env(node), ...rules }, kind, hold);
+    const result = await run(this.etcd);
     fuse.writesLeft = Infinity;
+    const lost = watched?.listUnjustified(result.isStored && kind !== 'guard' && hold === undefined) ?? [];
+    if (lost.length > 0) this.judge.report('space', lost.join());
 
     const { name, isStored, isFinished, alarms, waits } = result;
     const named = alarms.map(({ backup, isUncertain }) => `${backup}${isUncertain ? '?' : ''}`);
@@ -92,12 +98,25 @@ export class World {
   /** The first store is full, and the operator lowers the rules as advised. The run then deletes before its backup. */
   async runOnFullStore(node: string) {
     const disk = this.disk(node);
+    disk.isShared = false;
     disk.capacity = sumSnapshotBytes(disk);
     this.#note(`${node} is full`);
     const rules = { BACKUP_KEEP_LAST: '1', BACKUP_KEEP_DAILY: '0', BACKUP_KEEP_WEEKLY: '0' };
     const result = await this.run(node, 'run', { rules });
     disk.capacity = undefined;
     return result;
+  }
+
+  /** etcd shares the node's disk, and other files leave this much of it free. */
+  fillDisk(node: string, free: number): void {
+    const disk = this.disk(node);
+    Object.assign(disk, { isShared: true, capacity: sumSnapshotBytes(disk) + free });
+    this.#note(`${node} has ${free - product.RESERVES.soft} bytes above the soft reserve`);
+  }
+
+  resize(sizes: product.Sizes): void {
+    this.#sizes = sizes;
+    this.#note(`sizes ${JSON.stringify(sizes)}`);
   }
 
   grow(factor: number): void {

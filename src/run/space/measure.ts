@@ -18,7 +18,7 @@ export interface Target extends Pick<Run, 'store' | 'config' | 'cluster'> {
 type Counted = Pick<
   Manifest,
   'name' | 'startedAt' | 'raw' | 'stored' | 'problems' | 'uncompared' | 'isStoreShort'
->;
+> & { entry: CatalogEntry };
 
 export interface Space extends Reserves {
   free: number;
@@ -87,7 +87,7 @@ async function listCounted(repository: OwnRepository, entries: readonly CatalogE
     if (!one.ok || one.manifest.rescue || getHoldReason(one.manifest, one.entry) !== undefined) continue;
     const { name, startedAt, raw, stored, problems, uncompared, isStoreShort } = one.manifest;
     const flags = { ...(uncompared && { uncompared }), ...(isStoreShort && { isStoreShort }) };
-    counted.push({ name, startedAt, raw, stored, problems, ...flags });
+    counted.push({ entry: one.entry, name, startedAt, raw, stored, problems, ...flags });
   }
   return counted;
 }
@@ -96,8 +96,7 @@ async function listCounted(repository: OwnRepository, entries: readonly CatalogE
 export function countFittingBackups({ free, hard, soft, next, nextAtMost, backups }: Space): number {
   if (next === undefined) return Infinity;
   const sizes = backups.map(({ stored }) => stored.size);
-  // On a shared disk, the next backup takes the place of an old one.
-  return soft
-    ? countFitting(free - soft.bytes, sizes, next)
-    : countFitting(free - hard.bytes - nextAtMost, sizes, nextAtMost);
+  // On a shared disk, a little growth fails no backup, so it needs no margin.
+  const size = soft ? next : nextAtMost;
+  return countFitting(free - (soft ?? hard).bytes - size, sizes, size);
 }

@@ -2,6 +2,7 @@ import { estimateKept } from '../../backup/capacity.ts';
 import { adviseOnInheritance } from '../../backup/retention.ts';
 import { type Diagnostic, ignoreStoreFailure, withCode } from '../../errors.ts';
 import { FREE_UP_SPACE } from '../../storage/store.ts';
+import { DAY_MS } from '../../util/async.ts';
 import { formatBytes, pluralize } from '../../util/format.ts';
 import type { Run } from '../context.ts';
 import { withStoreLimit } from '../preview.ts';
@@ -85,7 +86,7 @@ async function predictWarning(target: Target, space: Space): Promise<Diagnostic 
 
   const [kept, fitting] = [estimateKept(target.config.backup.keep), countFittingBackups(space)];
   if (fitting >= (kept || backups.length + NOTICE_BACKUPS)) return undefined;
-  const result = soft && kept > 0 ? 'replace the oldest backups' : 'fail';
+  const result = soft && kept > 0 ? 'replace backups that the rules keep' : 'fail';
   return withCode(
     'store-full',
     `${describeStore(target)} will fill up, and runs will then ${result}: it has room for ${pluralize(fitting, 'backup')}, but ` +
@@ -93,15 +94,19 @@ async function predictWarning(target: Target, space: Space): Promise<Diagnostic 
   );
 }
 
-/** Reports that the run has replaced backups that the rules keep, or has used the soft reserve. @returns whether it has */
+const toWeek = (time: string | Date): number => Math.floor(new Date(time).getTime() / (7 * DAY_MS));
+
+/** Reports that the run has replaced a backup that the rules keep, or has used the soft reserve. @returns whether it has */
 function reportLimit(run: Target & Pick<Run, 'recorder'>, { free, backups }: Space, soft: Reserve): boolean {
-  const { replaced = 0, shared } = run.recorder.state.room ?? {};
-  const isInReserve = shared?.isShort === true && free < soft.bytes;
-  if (shared === undefined || (replaced === 0 && !isInReserve)) return false;
+  const { hasReplaced = false, backup: own } = run.recorder.state;
+  const isInReserve = free < soft.bytes;
+  if (own === undefined || run.isRescue || !(hasReplaced || isInReserve)) return false;
   const estimate = estimateKept(run.config.backup.keep);
-  const wanted = estimate && Math.max(estimate, backups.length + replaced);
+  const wanted = estimate && Math.max(estimate, backups.length + Number(hasReplaced));
   const state = isInReserve ? `${formatBytes(soft.bytes - free)} of the reserve are used` : 'it is full';
-  run.recorder.record({ limitedBySpace: { backups: backups.length, wanted, isNew: shared.isNew } });
+  const previous = backups.find(({ name }) => name !== own.name);
+  const isNew = !previous?.isStoreShort || toWeek(previous.startedAt) !== toWeek(new Date());
+  run.recorder.record({ limitedBySpace: { backups: backups.length, wanted, isNew } });
   run.recorder.warnFirst(
     'store-full',
     `${describeStore(run)} keeps ${pluralize(backups.length, 'backup')}, and ${describeRules(wanted)}: ${state}, ` +

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { isBackupFile, parseBackupName } from '../../backup/catalog.ts';
+import { isBackupFile } from '../../backup/catalog.ts';
 import { CLEANUP_FAILED, tryCleanup } from '../../backup/leftovers.ts';
 import type { LossDecision } from '../../backup/loss/decide.ts';
 import { truncateUsage } from '../../backup/manifest.ts';
@@ -27,7 +27,7 @@ import { findTightSpace } from '../space/measure.ts';
 import { makeRoom } from '../space/room.ts';
 import { describeShortage, describeStore } from '../space/warn.ts';
 import { OutvotedSource } from './backup/compare.ts';
-import { type LimitedRun, type TakenBackup, takeBackup } from './backup/take.ts';
+import { getFileOwner, type LimitedRun, type TakenBackup, takeBackup } from './backup/take.ts';
 
 type BackupResult = StepResult & {
   guarantee: BackupGuarantee | undefined;
@@ -84,7 +84,7 @@ export async function backUp(run: Run): Promise<BackupResult> {
 
 /** The prune step does not count the backups that this step has deleted. */
 function describeRoom({ recorder }: Run): string[] {
-  const count = recorder.state.room?.deleted ?? 0;
+  const count = recorder.state.deletedFirst?.count ?? 0;
   return count > 0 ? [`${pluralize(count, 'old backup')} deleted first to make room`] : [];
 }
 
@@ -117,7 +117,7 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
     // First of all: what dead runs left behind may be what fills the disk.
     await removeLeftovers(limited);
     const tight = await withAbort(makeRoom(limited), signal).catch(ignoreStoreFailure);
-    const hasDeleted = Boolean(run.recorder.state.room?.deleted);
+    const hasDeleted = Boolean(run.recorder.state.deletedFirst?.count);
     shortage =
       tight?.obstacle ?? (tight && !hasDeleted ? describeShortage(run, tight.space, true) : undefined);
     await limited.store.prepare();
@@ -150,20 +150,19 @@ async function backUpWithTimeout(run: Run, best: BackupSource): Promise<SourcedB
   }
 }
 
-const isSnapshotName = (name: string): boolean => parseBackupName(name) !== undefined;
-
 /**
  * Deletes temporary files that are older than a backup may take: no run still writes them. If the backup may not fit, the
- * holder of the lock also deletes newer snapshots. Otherwise it leaves them: they can belong to `copy`, or to another cluster.
+ * holder of the lock also deletes the snapshots of earlier holders. Any other new file can belong to `copy`, or to another cluster.
  */
 async function removeLeftovers(run: Run): Promise<void> {
-  const { store, config, lock, log, signal } = run;
+  const { store, config, log, signal } = run;
+  const owner = getFileOwner(run);
   const remove = async (): Promise<string[]> => {
     const old = await store.removeLeftovers(config.backup.timeoutMs, isBackupFile);
     const isShort = await withAbort(findTightSpace(run, 1), signal).catch(ignoreStoreFailure);
-    if (lock.identity === undefined || !isShort) return old;
+    if (owner === undefined || !isShort) return old;
     // Of any age: the clock of a share can be ahead.
-    return [...old, ...(await store.removeLeftovers(-Infinity, isSnapshotName))];
+    return [...old, ...(await store.removeLeftovers(-Infinity, (_, found) => found === owner))];
   };
   const files = await tryCleanup(remove, {
     signal,

@@ -12,7 +12,7 @@ import type { BackupGuarantee } from '../gate.ts';
 import { skip } from '../plan/decision.ts';
 import type { StepResult } from '../plan/steps.ts';
 import type { RunRecorder } from '../recorder.ts';
-import { returnReserve } from '../space/room.ts';
+import { replaceOne } from '../space/replace.ts';
 
 /**
  * Deletes the backups that no rule keeps, now that this run's own backup is verified. One run deletes a few hundred.
@@ -96,7 +96,7 @@ async function deleteOutdated(
   ];
   const ofThem = uncounted.length > 0 ? ` (${uncounted.join(', ')})` : '';
   const later = left > 0 ? `, ${left} left to later runs` : '';
-  const replaced = await returnReserve(run, manifest.name, losses);
+  const replaced = Number(!outdated.hasScheduled && (await replaceOne(run, manifest, losses)));
   const deleted = removed.length + replaced;
   recorder.record({ backups: kept - replaced + retained.length + left });
   const reason = `${pluralize(deleted, 'backup')} deleted, ${kept - replaced} kept${ofThem}${describeRetained(retained)}${later}`;

@@ -15,10 +15,15 @@ export const createPendingFile = (
   directory: string,
   name: string,
   signal: AbortSignal,
+  owner?: string,
 ): Promise<PendingFile> =>
   waitForCleanup(
     create(
-      { directory, final: join(directory, name), temporary: join(directory, createTemporaryName(name)) },
+      {
+        directory,
+        final: join(directory, name),
+        temporary: join(directory, createTemporaryName(name, owner)),
+      },
       signal,
     ),
     signal,
@@ -143,17 +148,16 @@ export const PROBE_FILE_NAME = 'probe';
 
 /**
  * A temporary file: `.<name>.etcd-upkeep-<16 hex digits>.part`. The name of this program in it keeps temporary files of
- * other tools from being removed.
+ * other tools from being removed. The first eight digits name its owner, or are random too.
  */
-const TEMPORARY_NAME = /^\.(.+)\.etcd-upkeep-[0-9a-f]{16}\.part$/s;
+const TEMPORARY_NAME = /^\.(.+)\.etcd-upkeep-([0-9a-f]{8})[0-9a-f]{8}\.part$/s;
 
-const createTemporaryName = (name: string): string =>
-  `.${name}.etcd-upkeep-${randomBytes(8).toString('hex')}.part`;
+const createTemporaryName = (name: string, owner = ''): string =>
+  `.${name}.etcd-upkeep-${owner.padEnd(16, randomBytes(8).toString('hex'))}.part`;
 
-/** Returns the name that a temporary file was to be published as; undefined if this is not a temporary file. */
-export function parseTemporaryName(temporary: string): string | undefined {
-  return TEMPORARY_NAME.exec(temporary)?.[1];
-}
+/** Returns the name that a temporary file was to be published as, and its owner. Both are missing for any other file. */
+export const parseTemporaryName = (temporary: string): (string | undefined)[] =>
+  TEMPORARY_NAME.exec(temporary)?.slice(1) ?? [];
 
 /** Creates a file that only this user can read. */
 async function openNewFile(path: string): Promise<FileHandle> {

@@ -87,11 +87,11 @@ export class FileStore implements Store {
     return this.#call(() => listFiles(this.location, isListed, (name, { size }) => ({ name, size })));
   }
 
-  async create(name: string): Promise<PendingFile> {
+  async create(name: string, _bytes?: number, owner?: string): Promise<PendingFile> {
     requirePlainName(name);
     // `prepare` has created the directory. If it is missing now, the volume is gone.
     await this.#call(() => hasDirectory(this.location));
-    return createPendingFile(this.location, name, this.#options.signal);
+    return createPendingFile(this.location, name, this.#options.signal, owner);
   }
 
   async writeText(name: string, content: string): Promise<void> {
@@ -115,15 +115,20 @@ export class FileStore implements Store {
     });
   }
 
-  async removeLeftovers(olderThanMs: number, isOurs: (name: string) => boolean): Promise<string[]> {
+  async removeLeftovers(
+    olderThanMs: number,
+    isOurs: (name: string, owner?: string) => boolean,
+  ): Promise<string[]> {
     const files = await this.#call(() =>
       listFiles(this.location, isTemporary, (name, { mtimeMs }) => ({ name, mtimeMs })),
     );
     const { now = Date.now } = this.#options;
     const names = files.flatMap(({ name, mtimeMs }) => {
-      const final = parseTemporaryName(name);
+      const [final, owner] = parseTemporaryName(name);
       const isOld = now() - mtimeMs > olderThanMs;
-      return isOld && final !== undefined && (final === PROBE_FILE_NAME || isOurs(final)) ? [name] : [];
+      return isOld && final !== undefined && (final === PROBE_FILE_NAME || isOurs(final, owner))
+        ? [name]
+        : [];
     });
     await waitForAll(names.map((name) => this.remove(name)));
     return names;
@@ -139,7 +144,7 @@ export class FileStore implements Store {
   }
 }
 
-const isTemporary = (name: string): boolean => parseTemporaryName(name) !== undefined;
+const isTemporary = (name: string): boolean => parseTemporaryName(name).length > 0;
 
 /**
  * Lists the regular files in a directory, sorted by name; none if the directory does not exist. Only what `toEntry` returns of a

@@ -4,7 +4,7 @@ import type { LossDecision } from '../../../backup/loss/decide.ts';
 import type { Manifest } from '../../../backup/manifest.ts';
 import { type VerifiedBackup, WrongSnapshot } from '../../../backup/verify.ts';
 import { checkAnnouncedSize } from '../../../backup/write.ts';
-import { formatError, listMessages } from '../../../errors.ts';
+import { formatError, ignoreStoreFailure, listMessages } from '../../../errors.ts';
 import type { Connection } from '../../../etcd/client/connection.ts';
 import { countKeys } from '../../../etcd/client/keys.ts';
 import { readStatus, readStatusOnce } from '../../../etcd/client/status.ts';
@@ -21,6 +21,7 @@ import { createContentsChecker } from './check.ts';
 import { compareWithMembers, findMemberHash } from './compare.ts';
 import { forecastFromBackups } from '../../forecast.ts';
 import { checkForLoss } from '../../loss.ts';
+import { predictLimit } from '../../space/replace.ts';
 import { checkReserve, findReserves, withReserve } from '../../space/reserve.ts';
 
 /** A run whose `signal` is also aborted by BACKUP_TIMEOUT. */
@@ -65,7 +66,7 @@ export async function takeBackup(task: BackupTask): Promise<TakenBackup> {
     const { hard: reserve } = await withAbort(reserves, signal);
     // The compressed size is not known yet, so the backup is tried until it reaches the reserve.
     await checkReserve(store, reserve, compression === 'none' ? announcedBytes : 0);
-    pending = withReserve(await store.create(name, announcedBytes), store, reserve);
+    pending = withReserve(await store.create(name, announcedBytes, getFileOwner(task)), store, reserve);
     const onRead = createProgressReporter(announcedBytes, (fields) => log.info(fields, 'backup progress'));
     let streamed = began;
     const { proof, digests } = await writeVerified(snapshot.chunks, encoding, pending, {
@@ -96,6 +97,8 @@ export async function takeBackup(task: BackupTask): Promise<TakenBackup> {
     });
     const { manifest, losses } = await checkForLoss(task, unchecked, getSpareMs(task));
     Object.assign(manifest, await forecastFromBackups(task, manifest, getSpareMs(task)));
+    if (await withAbort(predictLimit(task, manifest, losses), signal).catch(ignoreStoreFailure))
+      manifest.isStoreShort = true;
     signal.throwIfAborted();
     await pending.publish();
     // After the data file: retention deletes an archive that has none.
@@ -126,6 +129,10 @@ export async function takeBackup(task: BackupTask): Promise<TakenBackup> {
     snapshot.close();
   }
 }
+
+/** Marks the temporary snapshot of a run that holds this cluster's lock. The next holder knows that such a run has ended. */
+export const getFileOwner = ({ lock, client }: Run): string | undefined =>
+  lock.identity && client.id.padStart(8, '0').slice(-8);
 
 /** How long a verified backup waits for work that it can do without: half of the time left. The rest is for publishing and pruning. */
 const getSpareMs = ({ deadline }: LimitedRun): number =>
@@ -186,19 +193,7 @@ async function discard({ log }: Run, pending: PendingFile | undefined): Promise<
 }
 
 function createManifest(
-  {
-    client,
-    cluster,
-    clusterName,
-    config,
-    redact,
-    isRescue,
-    lock,
-    member,
-    plan,
-    recorder,
-    version,
-  }: BackupTask,
+  { client, cluster, clusterName, config, redact, isRescue, lock, member, plan, version }: BackupTask,
   name: string,
   { startedAt, clock, status: before, keys, revision }: Origin,
   {
@@ -239,7 +234,6 @@ function createManifest(
     ...(config.nodeName !== undefined && { node: config.nodeName }),
     ...(config.backup.hold !== undefined && { hold: config.backup.hold }),
     ...(isRescue && { rescue: true }),
-    ...(recorder.state.room?.shared?.isShort && { isStoreShort: true }),
     ...(config.backup.overdueAfterMs !== undefined && { overdueAfterMs: config.backup.overdueAfterMs }),
     problems: listMessages(plan.problems).map(redact),
     createdBy: { name: 'etcd-upkeep', version },

@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict';
+import { mkdir, readdir, readFile, utimes, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { fill } from '../support/etcd/fill.ts';
+import { waitForStableSize } from '../support/etcd/stable-size.ts';
+import { createNode, DATA } from '../support/run/shared-disk.ts';
+import { WITH_LOOP } from '../support/stores/ext4-disk.ts';
+
+// shared-disk.long.test.ts has the cases that take a month.
+
+test(
+  "at kubelet's threshold, a large backup replaces one daily backup, and spares the file of a copy",
+  WITH_LOOP,
+  async (t) => {
+    await using node = await createNode(t);
+    await node.passNights(4);
+    await node.leave(0.15, 0.5);
+    await fill(node.cluster, { ...DATA, prefix: '/registry/secrets/', keys: 3 * DATA.keys });
+    await waitForStableSize(node.cluster);
+    const directory = join(String(node.env.BACKUP_STORE), 'prod');
+    const ofCopy = '.20260301T021500Z-100.db.zst.etcd-upkeep-0123456789abcdef.part';
+    const metrics = join(node.cluster.folder, 'metrics');
+    await writeFile(join(directory, ofCopy), 'in progress');
+    node.wait(24);
+    await utimes(join(directory, ofCopy), node.getTime() / 1000, node.getTime() / 1000);
+
+    await mkdir(metrics);
+    const { exitCode, limitedBySpace } = await node.run({ METRICS_TEXTFILE: join(metrics, 'upkeep.prom') });
+    assert.deepEqual([exitCode, limitedBySpace], [0, { backups: 4, wanted: 10, isNew: true }]);
+    // The weekly rule keeps the oldest.
+    assert.deepEqual(await node.listAges(), [4, 2, 1, 0]);
+    assert.ok((await readdir(directory)).includes(ofCopy));
+    assert.match(await readFile(join(metrics, 'upkeep.prom'), 'utf8'), /^etcd_upkeep_store_limited\S* 1$/m);
+  },
+);
