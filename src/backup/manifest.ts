@@ -66,8 +66,8 @@ const FILE_ARCHIVE = object({
 });
 
 /**
- * Verifies a backup in a fraction of the time of SHA-256, especially on CPUs without SHA instructions. docs/backups.md
- * explains what they prove.
+ * Verifies a backup in a fraction of the time of SHA-256, especially on CPUs without SHA instructions. They detect
+ * corruption, but not forgery. `restore --into` from a store relies on them, and does not have etcdutl check etcd's SHA-256.
  */
 const FINGERPRINTS = object({
   /** The Poly1305 key of `snapshot` and `hashes`. */

@@ -12,6 +12,8 @@ import type { LossContext } from './knowledge.ts';
 
 // An emptied store looks like a new one, so etcd has a record of where the backups are. For a node's directory, that is the
 // node's record. For a bucket or a pod's volume, it is the key etcd-upkeep/stores/CLUSTER, which changes only with the store.
+// A loss goes unnoticed if some backups remain, if the cluster's name has changed, or if no record applies: to the second store,
+// to a directory outside Kubernetes, and to a node whose record has expired, or was not written with BACKUP_LOSS_THRESHOLD=0.
 
 const RECORD = object({ format: oneOf(1), store: string(64) });
 
