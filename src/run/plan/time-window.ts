@@ -10,7 +10,8 @@ const CLOCK_TOLERANCE_MS = 2_000;
 
 /**
  * Computes how long ago a mark was written, by the clock that measures the least time. A clock that has jumped forward then cannot
- * make it look older.
+ * make it look older. A jump is missed only if the mark is of another boot, and the members' clocks have jumped too or are hidden
+ * by --listen-client-http-urls.
  */
 export function computeAgeMs(
   { at, clocks }: { at: string; clocks: readonly ClockOffset[] },
