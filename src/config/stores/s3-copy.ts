@@ -40,6 +40,7 @@ export function readCopyS3Access(
     region: access.region ?? profile.region,
     own: {
       endpoint,
+      // An inherited AWS_CA_BUNDLE is for the first store's server, so it must not replace the CAs of another one.
       keepsPublicCas: isElsewhere && !hasOwn('AWS_CA_BUNDLE'),
       ...(hasOwnChecksums && { checksums: parseChecksumMode(copy.read('AWS_REQUEST_CHECKSUM_CALCULATION')) }),
       ...(hasOwnCredentials && { credentials: readCredentialFiles(copy, hasOwnFiles) }),
