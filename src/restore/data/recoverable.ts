@@ -29,7 +29,8 @@ import { DATA } from './swap.ts';
 import { type RaftSnapshot, scanWal, type Wal, type WalScan } from './wal.ts';
 
 // Checks a member's files as etcd does at its start (server/etcdserver/bootstrap.go), and finds what can be recovered.
-// test/etcd/restore/damages.long.test.ts compares this check with real etcd.
+// test/etcd/restore/damages.long.test.ts compares this check with real etcd. The database has no checksum, so a changed value, or
+// an outdated page that still fits, is not detected.
 
 /** @param isHealthy skips the structure check, because etcd changes the file meanwhile */
 export async function findRecoverableData(
