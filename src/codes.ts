@@ -41,7 +41,7 @@ export const CODE_GROUPS = {
     'etcd-nospace': ['etcd has raised NOSPACE, and refuses writes.', `Start a run. If writes still fail, ${FULL}.`],
     'etcd-still-full': ['Compaction and defragmentation cannot free enough space.', 'Change the setting that the message names. If it names none, [delete objects](troubleshooting.md#nospace-what-to-delete-first), or [raise the quota](operations.md#raise-the-quota). Then start a run.'],
     'cluster-no-leader': ['Too many members are down, or an election is in progress.', `[Start the members]${LOGS}, or [restore](restore.md) if they are lost.`],
-    'members-differ': ['There is a CORRUPT alarm, or the members do not have the same data.', `Keep all backups, and [replace the member that differs]${REPLACE}.`],
+    'members-differ': ['There is a CORRUPT alarm, or the members do not have the same data.', `Keep all backups. If the message names a member to replace, [replace it]${REPLACE}.`],
     'member-unreachable': ['A member does not respond.', `[Recover it]${LOGS} before a second one fails.`],
     'member-lagging': ['A member does not keep up with the leader.', `[Check its log]${LOGS}, its disk and its network.`],
     'learner-full': ['A full learner keeps NOSPACE active, and etcd cannot defragment it.', 'Promote or remove the learner.'],

@@ -30,6 +30,8 @@ export interface MemberState {
   clusterId: string;
   memberId: string;
   revision: number;
+  /** The index of the last Raft entry in the data. */
+  appliedIndex: number;
   members: readonly ClusterMember[];
   alarms: readonly Alarm[];
 }
@@ -104,7 +106,12 @@ export class AdminClient implements Disposable {
   async readState(): Promise<MemberState> {
     const { connection } = this;
     const alarms = await listAlarms(connection);
-    const { clusterId, memberId, revision } = await readStatusOnce(connection);
+    const {
+      clusterId,
+      memberId,
+      revision,
+      raftAppliedIndex: appliedIndex,
+    } = await readStatusOnce(connection);
     const list = await connection.call((options) => connection.rpc.listMembers({}, options));
     const members = list.members.map(({ ID, name, peerURLs, clientURLs, isLearner }) => ({
       id: toHexId(ID),
@@ -113,7 +120,7 @@ export class AdminClient implements Disposable {
       clientUrls: clientURLs,
       isLearner,
     }));
-    return { clusterId, memberId, revision, members, alarms };
+    return { clusterId, memberId, revision, appliedIndex, members, alarms };
   }
 
   /** Adds a learner. @returns its member ID */

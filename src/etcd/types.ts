@@ -98,6 +98,7 @@ export type HashAgreement =
       kind: 'mismatch';
       method?: 'snapshots';
       byMember: Readonly<Record<string, HashKV>>;
+      /** More than half of all voters, which have the same data. Empty if there is no such group. */
       majority: readonly string[];
       message: string;
     }
@@ -105,13 +106,18 @@ export type HashAgreement =
       kind: 'mismatch';
       method: 'revisions';
       byMember: Readonly<Record<string, Pick<HashKV, 'revision'>>>;
-      /** The members that are not behind, however few they are. */
+      /** The members whose revisions allow them to be in a majority. Their hashes show whether they are. */
+      candidates: readonly string[];
       majority: readonly string[];
       message: string;
+      /** Set until the hashes of the candidates are known. */
+      isDeferred?: true;
     }
   | { kind: 'not-comparable'; message: string }
   /** `isDeferred`: the database is large, so a `Comparison` has to follow. */
   | { kind: 'not-checked'; message: string; isDeferred?: true };
+
+export type Divergence = Extract<HashAgreement, { method: 'revisions' }>;
 
 export const isDeferred = (hashes: HashAgreement): boolean => 'isDeferred' in hashes;
 

@@ -86,7 +86,7 @@ export interface JoinJournal extends BaseJournal {
   method: 'join';
   /** Set if `peers` is the node that the operator named. */
   isHostGiven?: boolean;
-  /** Set if the operator wants to join that node even if this member has a higher revision. */
+  /** Set if this member joins despite its higher revision: the operator wants that, or the majority has other data. */
   acceptsOlder?: boolean;
   /** The cluster that is being replaced. It is not joined, even while it has a quorum. */
   oldClusterId?: string;

@@ -6,9 +6,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { loadConfig } from '../../src/config/config.ts';
 import { discover } from '../../src/etcd/cluster/discover.ts';
 import { inspect } from '../../src/etcd/cluster/inspect.ts';
+import { repeat, writeConstantly } from '../support/etcd/busy.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { COMPACT_REV_KEY } from '../support/etcd/compaction.ts';
-import { commitPuts, connectToLeader, fill, fillRevisions } from '../support/etcd/fill.ts';
+import { fill, fillRevisions } from '../support/etcd/fill.ts';
 import { ALLOW_ANY_MEMBER_CHANGE } from '../support/etcd/flags.ts';
 import { loseWrites } from '../support/etcd/lost-data.ts';
 import { startApiServer } from '../support/kubernetes/apiserver.ts';
@@ -18,38 +19,6 @@ import { waitUntil } from '../support/util/wait.ts';
 // A false `members-differ` stops all maintenance, so healthy clusters are compared many times while they change.
 
 const ROUNDS = 200;
-
-/** Repeats an action until the result is disposed. Its errors count as part of the disturbance. */
-function repeat(action: () => Promise<unknown>) {
-  const state = { isRunning: true, count: 0, error: '' };
-  const ended = (async () => {
-    while (state.isRunning)
-      await action().then(
-        () => (state.count += 1),
-        (error) => sleep(50, (state.error = String(error))),
-      );
-  })();
-  return {
-    state,
-    async [Symbol.asyncDispose]() {
-      state.isRunning = false;
-      await ended;
-    },
-  };
-}
-
-/** Sends about 1,000 writes a second, each with its own revision. */
-const writeConstantly = (cluster: Cluster) =>
-  repeat(async () => {
-    using connection = await connectToLeader(cluster);
-    const writes: Promise<unknown>[] = [];
-    for (let tick = 0; tick < 100; tick += 1) {
-      for (let key = 0; key < 10; key += 1)
-        writes.push(commitPuts(connection, [[`/busy/${key}`, Buffer.from('x')]]).catch(() => undefined));
-      await sleep(8);
-    }
-    await Promise.race([Promise.all(writes), sleep(500)]);
-  });
 
 async function compactNow(cluster: Cluster): Promise<void> {
   const leader = await cluster.leader();

@@ -212,19 +212,19 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
   });
 });
 
-describe('a store of three weeks on a tight disk', { ...WITH_LOOP, concurrency: 1 }, () => {
-  /** The rules keep nine or ten backups. */
-  async function createFullNode(t: TestContext, backups: number) {
-    const node = await createNode(t);
-    await node.passNights(23);
-    await node.leave(0.15, backups);
-    return Object.assign(node, { count: (await node.list()).length });
-  }
-  async function assertKept(node: Awaited<ReturnType<typeof createFullNode>>): Promise<void> {
-    const ages = await node.listAges();
-    assert.ok(ages.length >= node.count && Math.max(...ages) >= 15, ages.join());
-  }
+/** The rules keep nine or ten backups. */
+async function createFullNode(t: TestContext, backups: number) {
+  const node = await createNode(t);
+  await node.passNights(23);
+  await node.leave(0.15, backups);
+  return Object.assign(node, { count: (await node.list()).length });
+}
+async function assertKept(node: Awaited<ReturnType<typeof createFullNode>>): Promise<void> {
+  const ages = await node.listAges();
+  assert.ok(ages.length >= node.count && Math.max(...ages) >= 15, ages.join());
+}
 
+describe('a store of three weeks on a tight disk', { ...WITH_LOOP, concurrency: 1 }, () => {
   test('a write loop that compresses well costs no backup', async (t) => {
     await using node = await createFullNode(t, 3.5);
     const loop = {

@@ -6,6 +6,7 @@ import { isRunInProgress } from '../lock/lock.ts';
 import { scanSnapshot, type SnapshotScan } from '../snapshot/scan.ts';
 import {
   type ClusterStatus,
+  type Divergence,
   getVoters,
   type HashAgreement,
   type HashKV,
@@ -17,6 +18,7 @@ import {
 import { readCompactionHash } from './agreement.ts';
 import { type ClusterClient, toIdentity } from './discover.ts';
 import { compareByHashKV, findLowestRevision, groupByHash } from './hashkv.ts';
+import { judge } from './majority.ts';
 import { findDivergence } from './revisions.ts';
 
 // Compares the data of the voting members. HashKV blocks a member's writes, for many seconds if its file is not in the page cache,
@@ -40,11 +42,12 @@ export async function compareQuickly(
   if (!consistencyCheck) return { kind: 'not-checked', message: 'CONSISTENCY_CHECK is false' };
   if (getVoters(membership).length === 1)
     return { kind: 'not-checked', message: 'there is only one voting member' };
-  const mismatch = await findDivergence(client, membership, membership.compactRevision);
-  if (mismatch !== undefined) return mismatch;
-  const voters = listRespondingVoters(membership);
+  const divergence = await findDivergence(client, membership, membership.compactRevision);
+  const voters = listCompared(membership, divergence);
   if (voters.every(({ status }) => (status?.dbSizeInUse ?? 0) < SMALL_DATABASE_BYTES))
-    return compareByHashKV(client, voters);
+    return conclude(client, divergence, await compareByHashKV(client, voters));
+  // The hashes of an earlier compaction are too old to decide which member is replaced.
+  if (divergence) return { ...divergence, isDeferred: true };
   const read = async ({ id }: Member) => {
     const connection = client.connections.get(id);
     return [id, connection && (await readCompactionHash(connection))] as const;
@@ -52,11 +55,28 @@ export async function compareQuickly(
   return findAgreement('compaction', await Promise.all(voters.map(read))) ?? DEFERRED;
 }
 
-/** The leader is last. */
-const listRespondingVoters = ({ members, leaderId }: Membership): Member[] =>
+const getDivergence = ({ hashes }: ClusterStatus): Divergence | undefined =>
+  'candidates' in hashes ? hashes : undefined;
+
+/** The voters that respond, and that can still be in a majority. The leader is last. */
+const listCompared = ({ members, leaderId }: Membership, divergence: Divergence | undefined): Member[] =>
   getVoters({ members })
-    .filter(({ status }) => status !== undefined)
+    .filter(({ id, status }) => status !== undefined && (divergence?.candidates.includes(id) ?? true))
     .toSorted((a, b) => Number(a.id === leaderId) - Number(b.id === leaderId));
+
+/** The result of a comparison. If the revisions differ, `hashes` are those of the candidates, and only show the majority. */
+function conclude(
+  client: ClusterClient,
+  divergence: Divergence | undefined,
+  hashes: HashAgreement,
+): HashAgreement {
+  if (divergence === undefined) return hashes;
+  const { isDeferred: _, ...found } = divergence;
+  const agreeing =
+    hashes.kind === 'agreed' ? Object.keys(hashes.byMember) : 'majority' in hashes ? hashes.majority : [];
+  const compared = client.members.filter(({ id }) => id in found.byMember);
+  return { ...found, ...judge(client, compared, [agreeing], found.message) };
+}
 
 type MemberHashes = readonly (readonly [memberId: string, hash: HashKV | undefined])[];
 
@@ -72,10 +92,14 @@ function findAgreement(method: 'snapshots' | 'compaction', hashes: MemberHashes)
 }
 
 /** For digests that HashKV could not confirm. @returns undefined unless they differ after the same compaction */
-function findDifference(voters: readonly Member[], digests: MemberHashes): HashAgreement | undefined {
+function findDifference(
+  client: ClusterClient,
+  voters: readonly Member[],
+  digests: MemberHashes,
+): HashAgreement | undefined {
   const known = listKnown(digests);
   if (new Set(known.map(([, { compactRevision }]) => compactRevision)).size > 1) return undefined;
-  const result = groupByHash(voters, Object.fromEntries(known));
+  const result = groupByHash(client, voters, Object.fromEntries(known));
   return result.kind === 'mismatch' ? { ...result, method: 'snapshots' } : undefined;
 }
 
@@ -96,7 +120,7 @@ export class Comparison {
     this.#onChange = onChange;
     this.#client = client;
     this.#cluster = cluster;
-    this.revision = findLowestRevision(listRespondingVoters(cluster));
+    this.revision = findLowestRevision(this.#listCompared());
   }
 
   /** The cluster with the results so far. */
@@ -106,7 +130,7 @@ export class Comparison {
 
   /** The members that have no digest yet. */
   listMissing(): Member[] {
-    return listRespondingVoters(this.#cluster).filter(({ id }) => !this.#digests.has(id));
+    return this.#listCompared().filter(({ id }) => !this.#digests.has(id));
   }
 
   /** Discards the hashes of an earlier compaction. */
@@ -146,7 +170,7 @@ export class Comparison {
    */
   async finish(revision = this.revision, limit?: AbortSignal): Promise<void> {
     const { damaged } = this.#cluster;
-    const intact = listRespondingVoters(this.#cluster).filter(({ id }) => damaged?.[id] === undefined);
+    const intact = this.#listCompared().filter(({ id }) => damaged?.[id] === undefined);
     const digests = intact.map(({ id }) => {
       const digest = this.#digests.get(id);
       if (digest?.kind !== 'computed') return [id, undefined] as const;
@@ -157,9 +181,14 @@ export class Comparison {
     });
     let hashes =
       findAgreement('snapshots', digests) ?? (await compareByHashKV(this.#client, intact, revision, limit));
-    if (hashes.kind === 'not-comparable') hashes = findDifference(intact, digests) ?? hashes;
+    if (hashes.kind === 'not-comparable') hashes = findDifference(this.#client, intact, digests) ?? hashes;
+    hashes = conclude(this.#client, getDivergence(this.#cluster), hashes);
     this.#update({ hashes: damaged && hashes.kind === 'agreed' ? DAMAGED : hashes });
     this.hasFinished = true;
+  }
+
+  #listCompared(): Member[] {
+    return listCompared(this.#cluster, getDivergence(this.#cluster));
   }
 
   #update(results: Partial<ClusterStatus>): void {
@@ -183,12 +212,15 @@ export async function compareWithoutLock(
 ): Promise<ClusterStatus> {
   if (!isDeferred(cluster.hashes)) return cluster;
   const comparison = new Comparison(client, cluster);
+  const giveUp = (hashes: HashAgreement): ClusterStatus => ({
+    ...comparison.cluster,
+    hashes: conclude(client, getDivergence(cluster), hashes),
+  });
   for (const member of comparison.listMissing()) {
     const hashes = await findObstacle(client, cluster);
-    if (hashes !== undefined) return { ...comparison.cluster, hashes };
+    if (hashes !== undefined) return giveUp(hashes);
     if (!isWorthStreaming(cluster)) break;
-    if ((await comparison.stream(member)) === 'interrupted')
-      return { ...comparison.cluster, hashes: NOT_STREAMED };
+    if ((await comparison.stream(member)) === 'interrupted') return giveUp(NOT_STREAMED);
   }
   await comparison.finish();
   return comparison.cluster;

@@ -3,8 +3,9 @@ import type { Connection } from '../client/connection.ts';
 import { readHashKV } from '../client/maintenance.ts';
 import { readStatusOnce } from '../client/status.ts';
 import { accessDeniedError, EtcdError, type EtcdErrorCode, toEtcdError } from '../errors.ts';
-import { formatMember, type HashAgreement, type HashKV, type Member } from '../types.ts';
+import { formatMember, type HashAgreement, type HashKV, type Member, type Membership } from '../types.ts';
 import type { ClusterClient } from './discover.ts';
+import { judge } from './majority.ts';
 
 /** HashKV reads every key of a member, which takes about 0.2 s per GB, or 20 s if the file is not in the page cache. */
 const HASH_TIMEOUT_MS = 120_000;
@@ -38,7 +39,11 @@ export async function compareByHashKV(
     }
   };
   try {
-    return groupByHash(voters, await retry(attempt, { attempts: MAX_ATTEMPTS, shouldRetry: isRetried }));
+    return groupByHash(
+      client,
+      voters,
+      await retry(attempt, { attempts: MAX_ATTEMPTS, shouldRetry: isRetried }),
+    );
   } catch (error) {
     const { message } = toEtcdError(error);
     return { kind: 'not-comparable', message: `the members' hashes could not be compared: ${message}` };
@@ -120,20 +125,17 @@ async function readCommonRevision(
 }
 
 export function groupByHash(
+  cluster: Pick<Membership, 'members'>,
   voters: readonly Member[],
   byMember: Hashes,
 ): Exclude<HashAgreement, { method: 'revisions' }> {
   const hashed = voters.filter(({ id }) => id in byMember);
   const groups = Map.groupBy(hashed, ({ id }) => byMember[id]?.hash);
   if (groups.size <= 1) return { kind: 'agreed', byMember };
-  const majority = [...groups.values()].find((group) => group.length > voters.length / 2) ?? [];
   const differences = [...groups]
     .map(([hash, group]) => `${hash} at ${group.map(formatMember).join(', ')}`)
     .join('; ');
-  return {
-    kind: 'mismatch',
-    byMember,
-    majority: majority.map((member) => member.id),
-    message: `the members do not have the same data: their hashes at the same revision differ (${differences})`,
-  };
+  const ids = [...groups.values()].map((group) => group.map(({ id }) => id));
+  const finding = `the members do not have the same data: their hashes at the same revision differ (${differences})`;
+  return { kind: 'mismatch', byMember, ...judge(cluster, hashed, ids, finding) };
 }

@@ -1,5 +1,6 @@
+import type { MemberState } from '../../etcd/admin.ts';
 import { formatWhen } from '../../util/format.ts';
-import type { DataResult, OwnData, RecoverableData } from '../data/member-data.ts';
+import type { DataResult, MemberData, OwnData, RecoverableData } from '../data/member-data.ts';
 import type { Health } from '../host/health.ts';
 import type { LocalMember } from '../host/member.ts';
 import type { RestorableBackup } from '../backups.ts';
@@ -31,6 +32,8 @@ export interface Diagnosis extends PeerSurvey {
   healthyCluster: RunningCluster | undefined;
   /** That cluster's revision, if it is lower than this member's, or than `newerData`. Members that lost their data can start such a cluster. */
   olderRevision: number | undefined;
+  /** Set if this member's revision is higher only because its data differs from the majority's. */
+  isOutvoted?: boolean;
   /** The backup or the other member that shows that this cluster has lost data. */
   newerData?: { name: string; revision: number };
 }
@@ -45,6 +48,20 @@ export const countPendingEntries = ({ wal, alarms }: Progress): number =>
 
 /** The highest revision that a member can reach with its WAL: each entry is at most one write. */
 export const estimateRevision = (data: Progress): number => data.revision + countPendingEntries(data);
+
+/**
+ * Compares this member with the healthy cluster on its peers. If its own majority has applied every entry that it has, a higher
+ * revision is no newer data. Members that have started empty are far from that entry.
+ */
+export function compareWithCluster(
+  own: MemberData | undefined,
+  state: MemberState | undefined,
+): Pick<Diagnosis, 'olderRevision' | 'isOutvoted'> {
+  if (!own || !state || state.revision >= own.revision) return { olderRevision: undefined };
+  const isOutvoted =
+    state.clusterId === own.clusterId && state.members.length > 1 && state.appliedIndex >= own.appliedIndex;
+  return { olderRevision: isOutvoted ? undefined : state.revision, isOutvoted };
+}
 
 /** @throws Failure `refused` if this member or a cluster on its peers is healthy */
 export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, newerData, own }: Diagnosis): void {

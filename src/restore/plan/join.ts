@@ -62,7 +62,7 @@ export function decideJoin(member: LocalMember, found: Diagnosis, given: Restore
     isHealthy && own.members.length > 1 && given.replaceHealthy ? own.data?.clusterId : undefined;
   const fields = {
     isHostGiven: given.host !== undefined,
-    acceptsOlder: given.host !== undefined && given.replaceHealthy,
+    acceptsOlder: (given.host !== undefined && given.replaceHealthy) || found.isOutvoted === true,
     ...(ticket && { ticket }),
     ...(oldClusterId && own.data && { oldClusterId, oldMemberId: own.data.memberId }),
   };
@@ -101,7 +101,7 @@ export function refuseOldMember(version: string | undefined, clusterVersion: str
 
 export interface Destination {
   cluster: RunningCluster;
-  state: Omit<MemberState, 'memberId'>;
+  state: Omit<MemberState, 'memberId' | 'appliedIndex'>;
 }
 
 /** A first node with a journal of format 1 lists this member already, and has no quorum without it. */
@@ -141,7 +141,7 @@ export function chooseCluster(
     // Members that lost their data can have started an empty cluster by themselves.
     const isNamed = isHostGiven && clusters.length === 1;
     const isPlausible = state.members.length > 1 || state.revision > RESTORED_REVISION || isNamed;
-    const isNewer = state.revision >= ownRevision || (isNamed && acceptsOlder);
+    const isNewer = state.revision >= ownRevision || (clusters.length === 1 && acceptsOlder);
     const isWanted = ticket ? state.revision >= ticket.bumpRevision : isPlausible && isNewer;
     if (isWanted) candidates.push({ cluster, state });
     else {

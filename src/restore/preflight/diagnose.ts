@@ -18,7 +18,13 @@ import { DATA } from '../data/swap.ts';
 import { exists } from '../../util/fs.ts';
 import { checkEtcdHealth } from '../host/health.ts';
 import { findFatalLine, locateLog } from '../host/logs.ts';
-import { type Diagnosis, findNewerData, findOwnCluster, type PeerRevision } from '../plan/diagnosis.ts';
+import {
+  compareWithCluster,
+  type Diagnosis,
+  findNewerData,
+  findOwnCluster,
+  type PeerRevision,
+} from '../plan/diagnosis.ts';
 import { refusalError, unverifiableError } from '../plan/errors.ts';
 import { describeOutage } from '../plan/outage.ts';
 import { listOtherClusters, listRunningPeers } from '../plan/join.ts';
@@ -47,7 +53,6 @@ export async function diagnose(target: Target, given?: readonly Peer[]): Promise
   const state =
     healthyCluster &&
     (await tryWithClient(target, listClientUrls(healthyCluster), (client) => client.readState()));
-  const olderRevision = state && state.revision < (own.data?.revision ?? 0) ? state.revision : undefined;
   return {
     ...survey,
     hasData: await exists(join(data, DATA)),
@@ -56,7 +61,7 @@ export async function diagnose(target: Target, given?: readonly Peer[]): Promise
     probe,
     peers,
     healthyCluster,
-    olderRevision,
+    ...compareWithCluster(own.data, state),
   };
 }
 

@@ -1,5 +1,5 @@
 import { formatRules, keepsAll } from '../../backup/retention.ts';
-import { type ClusterStatus, formatMember, getVoters, type Member } from '../../etcd/types.ts';
+import { type ClusterStatus, formatMember, getVoters, isDeferred, type Member } from '../../etcd/types.ts';
 import { type Decision, type Policy, proceed, refuse, skip } from './decision.ts';
 import { listBackupDoubts, listCorruptAlarms } from './health.ts';
 
@@ -52,6 +52,7 @@ function rankMembers(cluster: ClusterStatus): Member[] {
       Number(isDamaged(member, cluster)),
       Number(hasCorruptAlarm(member, cluster)),
       Number(isOutvoted(member, cluster)),
+      Number('candidates' in cluster.hashes && !cluster.hashes.candidates.includes(member.id)),
       Number(unhealthy),
       // Without a comparison, a follower that is behind may have lost writes.
       Number(leads && !unhealthy && cluster.hashes.kind !== 'not-comparable'),
@@ -87,7 +88,7 @@ function listSourceDoubts(member: Member, cluster: ClusterStatus): string[] {
     ...(isOutvoted(member, cluster)
       ? ['the majority has different data, but none of its members is usable']
       : []),
-    ...(hashes.kind === 'mismatch' && hashes.majority.length === 0
+    ...(hashes.kind === 'mismatch' && hashes.majority.length === 0 && !isDeferred(hashes)
       ? ['no majority has the same data, so this copy may be the wrong one']
       : []),
     ...(member.problem === undefined ? [] : [`it is unhealthy: ${member.problem.message}`]),

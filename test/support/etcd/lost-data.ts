@@ -5,27 +5,47 @@ import { openDatabase } from '../../../src/bolt/database.ts';
 import { BRANCH, BRANCH_FIELDS, HEADER } from '../bolt/tree.ts';
 import type { Member } from './member.ts';
 
-// Members that have lost data, and on which etcd still starts.
+// Members whose data differs, and on which etcd still starts.
 
-export const locateDatabase = ({ dataDir }: Member): string => join(dataDir, 'member/snap/db');
+export const locateDatabase = ({ dataDir }: Pick<Member, 'dataDir'>): string =>
+  join(dataDir, 'member/snap/db');
 
 async function readIndex(path: string): Promise<Buffer> {
   await using database = await openDatabase(path);
   return (await database.readBucket('meta')).get('consistent_index') ?? assert.fail();
 }
 
+/** A member, or a node that runs one. */
+interface Restartable extends Pick<Member, 'dataDir'> {
+  stop(): Promise<unknown>;
+  start(): Promise<unknown>;
+  waitHealthy(): Promise<unknown>;
+}
+
+type Write = () => Promise<unknown>;
+
 /** Makes a member lose what happens during `write`, although it has applied those entries. It restarts twice. */
-export async function loseWrites(member: Member, write: () => Promise<unknown>): Promise<void> {
+export const loseWrites = (member: Restartable, write: Write) => mixStates(member, write, 0);
+
+/** Makes a member apply the entries of `write` twice, so that its revision is ahead. It restarts twice. */
+export const applyTwice = (member: Restartable, write: Write) => mixStates(member, write, 1);
+
+/** Combines the data from before (0) or after (1) `write` with the other state's index. */
+async function mixStates(member: Restartable, write: Write, data: 0 | 1): Promise<void> {
   const path = locateDatabase(member);
-  await member.stop();
-  const [file, before] = [await readFile(path), await readIndex(path)];
+  async function stopAndRead() {
+    await member.stop();
+    return { file: await readFile(path), index: await readIndex(path) };
+  }
+  const before = await stopAndRead();
   await member.start();
   await write();
   await member.waitHealthy(); // it has applied them
-  await member.stop();
-  const [record, after] = [Buffer.concat([Buffer.from('consistent_index'), before]), await readIndex(path)];
+  const after = await stopAndRead();
+  const [{ file, index }, other] = data === 0 ? [before, after] : [after, before];
+  const record = Buffer.concat([Buffer.from('consistent_index'), index]);
   for (let at = file.indexOf(record); at >= 0; at = file.indexOf(record, at + 1))
-    after.copy(file, at + record.length - after.length);
+    other.index.copy(file, at + record.length - index.length);
   await writeFile(path, file);
   await member.start();
 }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Report } from '../../../src/run/report.ts';
 import type { Cluster } from '../etcd/cluster.ts';
 import { assertCommandEnded, runCommand } from '../process/run-command.ts';
 import { runJob } from '../process/run-job.ts';
@@ -25,3 +26,9 @@ export async function assertAvoided(cluster: Cluster, code: string, ...ids: stri
   assert.deepEqual(JSON.parse(stdout).problemCodes, [code]);
   return report;
 }
+
+/** The names of the members that a report's problems advise replacing. */
+export const listAdvised = ({ problems }: Pick<Report, 'problems'>): string[] =>
+  problems
+    .flatMap((problem) => /so replace (.*)/.exec(problem)?.[1]?.match(/[\w-]+(?= \()/g) ?? [])
+    .toSorted();
