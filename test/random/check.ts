@@ -29,6 +29,7 @@ export async function checkInvariants(testbed: Testbed, run: EndedRun): Promise<
     ...findDeletedWithoutSuccessor(before, stored),
     ...own.flatMap((change) => withoutBackup(change, run, known)),
     ...findOverlaps(defragmentations),
+    ...findMissingWaits(defragmentations, run),
     ...reported.flatMap((report) => findFalseClaims(report, changes, stored, run)),
   ];
 }
@@ -82,6 +83,17 @@ function findOverlaps(changes: readonly Change[]): string[] {
       .filter(({ member, end = 0 }) => member !== change.member && end > change.begin)
       .map((other) => `${describeChange(change)} during the ${describeChange(other)}`),
   );
+}
+
+/** At NOSPACE, a run waits for a new entry instead. Another run's first member needs no wait. */
+function findMissingWaits(changes: readonly Change[], run: EndedRun): string[] {
+  const { settings, injected, others, ended } = run;
+  if (settings.incident || others.length > 0 || injected.some(({ name }) => name === 'database full'))
+    return [];
+  const waitMs = Number.parseInt(settings.env.DEFRAG_WAIT ?? '', 10) * 1000;
+  return changes
+    .filter(({ begin }, index) => begin <= ended && begin - (changes[index - 1]?.end ?? 0) < waitMs)
+    .map((change) => `no DEFRAG_WAIT before the ${describeChange(change)}`);
 }
 
 function findFalseClaims(
