@@ -3,7 +3,7 @@ import { type Diagnostic, listMessages } from '../errors.ts';
 import { listFullMembers } from '../etcd/alarms.ts';
 import { type ClusterStatus, getVoters } from '../etcd/types.ts';
 import type { Policy } from '../run/plan/decision.ts';
-import { decideDefragmentation, decideMembers } from '../run/plan/defragment.ts';
+import { decideDefragmentation, decideMembers, explainUpgrade } from '../run/plan/defragment.ts';
 import { formatMemberById } from '../run/plan/health.ts';
 import { findFullestMember, formatQuotaUsage, type FullestMember, getQuota } from '../run/plan/quota.ts';
 import { formatDuration, formatMebibytes, formatPercent } from '../util/format.ts';
@@ -121,7 +121,8 @@ export function decideRescue(
   if (problems.length > 0)
     return { kind: 'warn', reason: `a run would change nothing: ${listMessages(problems).join('; ')}` };
   const defragmentation = decideDefragmentation(cluster, policy, problems);
-  if (!defragmentation.do) return { kind: 'warn', reason: defragmentation.reason };
+  const obstacle = defragmentation.do ? explainUpgrade(cluster) : defragmentation.reason;
+  if (obstacle !== undefined) return { kind: 'warn', reason: obstacle };
   if (isUnchanged)
     return { kind: 'warn', reason: 'no client has written since the last run that the guard started' };
   const { refilledBytes = 0, packingGain = 0, historyBytes: history = 0, includesHistory, basis } = estimate;

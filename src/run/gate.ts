@@ -1,11 +1,13 @@
 import type { VerifiedBackup } from '../backup/verify.ts';
 import type { Config } from '../config/config.ts';
+import { listMessages } from '../errors.ts';
 import { wasAtNoSpace } from '../etcd/alarms.ts';
 import type { Permit } from '../etcd/client/connection.ts';
 import { awaitApproval, BEFORE_A_CHANGE, type Wait } from '../etcd/cluster/recheck.ts';
 import { type ClusterStatus, isCurrent, type Verdict } from '../etcd/types.ts';
 import { compareBeforeChange } from './comparison.ts';
 import type { Run } from './context.ts';
+import { findDataProblems } from './plan/health.ts';
 import { recheckStep } from './plan/plan.ts';
 import type { ChangingStep } from './plan/steps.ts';
 
@@ -38,6 +40,12 @@ export interface Gate {
    * @throws Failure `refused`
    */
   waitUntilSafe(wait?: Wait): Promise<ClusterStatus>;
+  /**
+   * Like `waitUntilSafe`, for the start of a step. If the rules allow no change, and the step has none to make, it only warns.
+   * Data that differs is always refused.
+   * @returns undefined if the step is skipped
+   */
+  begin(hasWork: (cluster: ClusterStatus) => boolean, wait?: Wait): Promise<ClusterStatus | undefined>;
 }
 
 const RESTART_MS = 60_000;
@@ -54,9 +62,9 @@ const adaptToNospace = ({ steadyMs, timeoutMs }: Wait, { defrag }: Config): Wait
 
 /** The only source of permits, and so the only way for a run to change the cluster. */
 export function openGate(step: ChangingStep, run: Run, guarantee: BackupGuarantee): Gate {
-  const { client, config, lock, log, signal } = run;
-  const decide = (current: ClusterStatus): Verdict => recheckStep(step, run.cluster, current, config);
-  const waitUntilSafe = (wait = BEFORE_A_CHANGE): Promise<ClusterStatus> =>
+  const { client, config, lock, log, recorder, signal } = run;
+  const recheck = (current: ClusterStatus): Verdict => recheckStep(step, run.cluster, current, config);
+  const waitUntilSafe = (wait = BEFORE_A_CHANGE, decide = recheck): Promise<ClusterStatus> =>
     awaitApproval(
       { client, planned: run.cluster, decide, log, signal },
       wasAtNoSpace(run) ? adaptToNospace(wait, config) : { ...wait, atNoSpace: adaptToNospace(wait, config) },
@@ -71,5 +79,15 @@ export function openGate(step: ChangingStep, run: Run, guarantee: BackupGuarante
       return { cluster } as Permit;
     },
     waitUntilSafe,
+    async begin(hasWork, wait) {
+      const cluster = await waitUntilSafe(wait, (now) =>
+        hasWork(now) || findDataProblems(now).length > 0 ? recheck(now) : { kind: 'go' },
+      );
+      const verdict = recheck(cluster);
+      if (verdict.kind === 'go') return cluster;
+      if (!listMessages(recorder.state.warnings).includes(verdict.reason))
+        recorder.warnAndLog(verdict.code, verdict.reason);
+      return undefined;
+    },
   };
 }

@@ -10,6 +10,7 @@ import {
   countCalls,
 } from '../support/proxies/proxied-cluster.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
+import { getReport } from '../support/run/report.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { setAlarm } from '../support/etcd/alarm.ts';
 import { assertMentions } from '../support/util/mentions.ts';
@@ -120,4 +121,24 @@ describe('a change of the cluster ends the run before its next change', { concur
     assertSteps(report, { disarm: ['refused', 'cluster-changed'] });
     assert.match(await cluster.etcdctl('alarm', 'list'), /alarm:NOSPACE/);
   });
+});
+
+describe('a night without work', { concurrency: 3 }, () => {
+  const CASES: Record<string, [Change['change'], exitCode: number, Code]> = {
+    'a member joins': [({ cluster }) => cluster.addMember(), 0, 'cluster-changed'],
+    'a learner joins': [({ cluster }) => cluster.addMember({ learner: true }), 0, 'cluster-changed'],
+    'a CORRUPT alarm is raised': [({ cluster }) => setAlarm(cluster, 'CORRUPT'), 5, 'members-differ'],
+  };
+  for (const [what, [change, exitCode, code]] of Object.entries(CASES))
+    test(`ends with ${exitCode} if ${what} during the backup`, async () => {
+      await using proxied = await startProxiedCluster({ size: 3, extraArgs: [ALLOW_ANY_MEMBER_CHANGE] });
+      await fill(proxied.cluster, HISTORY);
+      await proxied.cluster.etcdctl('compact', '12');
+      beforeFirst(proxied, 'Maintenance/Snapshot', (calledName) => change(proxied, calledName));
+      const report = getReport(
+        await runJob(proxied.env({ COMPACTION_RETENTION: '10', DEFRAG_MIN_DB_SIZE: '100Mi' })),
+      );
+      assert.deepEqual([report.exitCode, report.errorCode ?? report.warningCodes.at(-1)], [exitCode, code]);
+      assert.equal(countCalls(proxied, 'KV/Compact') + countCalls(proxied, 'Maintenance/Defragment'), 0);
+    });
 });

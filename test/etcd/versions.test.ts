@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
-import { fill } from '../support/etcd/fill.ts';
+import { fill, fillWithHistory } from '../support/etcd/fill.ts';
+import { assertCommandEnded } from '../support/process/run-command.ts';
+import { getReport } from '../support/run/report.ts';
+import { MIB } from '../support/util/units.ts';
 import { assertRunEnded, assertSteps } from '../support/run/assertions.ts';
 import { runJob } from '../support/process/run-job.ts';
 import { scratchFolder } from '../support/util/scratch-folder.ts';
@@ -31,10 +34,45 @@ test('members of 3.5 and 3.6, an upgrade in progress: backed up and compacted, n
     defragment: ['refused', 'etcd-upgrade-unfinished'],
   });
   assert.ok(report.members.every(({ defragmented }) => !defragmented));
+  const idle = assertRunEnded(
+    await runJob({ ...cluster.env, BACKUP_STORE: `${cluster.folder}/idle` }),
+    0,
+    'nothing-needed',
+  );
+  assertSteps(idle, { defragment: ['skipped', 'step-not-needed'] });
+  assert.ok(idle.warningCodes.includes('etcd-upgrade-unfinished'));
   for (const [index, size] of (await sizesOf(cluster)).entries()) assert.ok(size >= (before[index] ?? 0));
   const backup = await readSingleBackup(store.path);
   await using restored = await restoreBackup(backup, { version: '3.5' });
   assert.ok((await restored.member(0).status()).revision >= backup.manifest.revision);
+});
+
+for (const [name, version] of [
+  ['3.5 and 3.6', ['3.5', '3.6', '3.5']],
+  ['3.6 and 3.7', ['3.7', '3.6', '3.7']],
+  ['3.6 with an enabled downgrade', '3.6'],
+] as const)
+  test(`the guard ends NOSPACE on members of ${name}, and they keep the same data`, async () => {
+    await using cluster = await startCluster({ size: 3, version, quotaBytes: 16 * MIB });
+    if (version === '3.6') await cluster.etcdctl('downgrade', 'enable', '3.5');
+    await fillWithHistory(cluster);
+    const env = { ...cluster.env, BACKUP_STORE: `${cluster.folder}/store` };
+    const report = getReport(assertCommandEnded(await runJob(env, { args: ['guard'] }), 0));
+    assertSteps(report, { backup: 'done', defragment: 'done', disarm: 'done' });
+    await cluster.etcdctl('put', 'a', 'b');
+
+    // The upgrade continues.
+    if (version !== '3.6')
+      for (const member of cluster.members) await cluster.restart(member, version.toSorted()[2]);
+    assert.equal(assertRunEnded(await runJob(env), 0, 'nothing-needed').compared?.members, 3);
+  });
+
+test('etcd 3.5.4 stays at NOSPACE, and the error names the version', async () => {
+  await using cluster = await startCluster({ version: '3.5.4', quotaBytes: 16 * MIB });
+  await fillWithHistory(cluster);
+  const report = assertRunEnded(await runJob({ ...cluster.env, BACKUP_STORE: cluster.folder }), 5, 'partial');
+  assertSteps(report, { defragment: ['refused', 'etcd-version-unsafe'] });
+  assertMentions(report.steps.disarm.reason, '3.5.4', 'DEFRAG_ALLOW_KNOWN_BAD_VERSIONS');
 });
 
 test('etcd 3.5.4 is backed up and compacted but not defragmented, exit 5, until the risk is accepted', async () => {

@@ -190,7 +190,7 @@ async function readOrReason<T>(
 
 /**
  * Asks the leader whether a downgrade is enabled, if its version does not report that in its Status. The leader is
- * enough: without one nothing is changed, and if minor versions differ no member is defragmented.
+ * enough: without one nothing is changed, and different minor versions have the same effect.
  */
 export async function readDowngrade(
   client: ClusterClient,

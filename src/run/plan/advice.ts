@@ -121,7 +121,7 @@ export interface FullMember extends FullestMember {
   /** The result of `estimateReturningHistory`. */
   returningBytes: number;
   /** The result of the defragment step for this member. */
-  outcome: { defragmented: boolean; code?: Code | undefined } | undefined;
+  outcome: { defragmented: boolean; code?: Code | undefined; reason?: string } | undefined;
 }
 
 /**
@@ -190,7 +190,9 @@ function explainFullFile({ status, quotaBytes, outcome }: FullMember): string | 
   const crosses = (usage: number): boolean =>
     dbSizeInUse < usage * quotaBytes && dbSize >= usage * quotaBytes;
   if (isDecided || !(crosses(TARGET_USAGE) || crosses(NEARLY_FULL_USAGE))) return undefined;
-  return `A defragmentation frees ${formatMebibytes(dbSize - dbSizeInUse)}: see why the defragment step did not`;
+  const why =
+    outcome?.code === 'etcd-version-unsafe' ? outcome.reason : 'see why the defragment step did not';
+  return `A defragmentation frees ${formatMebibytes(dbSize - dbSizeInUse)}: ${why}`;
 }
 
 /**

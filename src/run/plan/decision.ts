@@ -20,6 +20,9 @@ export const refuse = (code: Code, reason: string): Declined => ({
   reason,
 });
 
+export const isRefused = (decision: Decision): decision is Declined =>
+  !decision.do && decision.status === 'refused';
+
 /** The decision for every step that changes the cluster, if the cluster has problems. */
 export const refuseUnhealthy = (problems: readonly Diagnostic[]): Declined =>
   refuse('cluster-unhealthy', `the cluster is unhealthy: ${listMessages(problems).join('; ')}`);

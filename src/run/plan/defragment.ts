@@ -14,7 +14,16 @@ import { HEADROOM } from '../../util/fs.ts';
 import { computeGain, computeWorstSize, describeGrowth, reachesQuota } from './expected-size.ts';
 import { findExpectedExcess, ignoresMaxPause } from './pause.ts';
 import { getQuota, isTooFullToDisarm, NEARLY_FULL_USAGE, reachesUsage, TARGET_USAGE } from './quota.ts';
-import { type Decision, proceed, type Policy, refuse, refuseUnhealthy, skip } from './decision.ts';
+import {
+  type Decision,
+  type Declined,
+  isRefused,
+  proceed,
+  type Policy,
+  refuse,
+  refuseUnhealthy,
+  skip,
+} from './decision.ts';
 
 /** Whether members are defragmented at all. `decideMember` decides which ones. */
 export function decideDefragmentation(
@@ -28,21 +37,6 @@ export function decideDefragmentation(
   if (alone && !defrag.singleMember) {
     return skip('step-disabled', 'DEFRAG_SINGLE_MEMBER is false, and there is only one voting member');
   }
-  const byMinor = Map.groupBy(
-    cluster.members.filter((member) => member.status !== undefined),
-    (member) => getMinorVersion(getVersion(member)),
-  );
-  if (byMinor.size > 1) {
-    const minors = [...byMinor].map(
-      ([minor, members]) => `${minor} at ${members.map(formatMember).join(', ')}`,
-    );
-    return refuse(
-      'etcd-upgrade-unfinished',
-      `the members run different minor versions (${minors.join('; ')}): finish the upgrade first`,
-    );
-  }
-  const downgrade = explainDowngrade(cluster);
-  if (downgrade !== undefined) return refuse('etcd-upgrade-unfinished', downgrade);
   const bad = listKnownBadVersions(cluster);
   if (bad.length > 0 && !defrag.allowKnownBadVersions) {
     return refuse(
@@ -58,14 +52,25 @@ export function decideDefragmentation(
 
 export const WITHHELD = 'no second defragmentation within 24 hours, because new writes reuse the freed pages';
 
-/** Why a downgrade is, or may be, in progress. */
-function explainDowngrade({ members, downgrade }: ClusterStatus): string | undefined {
+/**
+ * Why an upgrade or a downgrade is, or may be, in progress. A defragmentation could then coincide with another member's restart.
+ * It is no risk to the data: etcd 3.5 to 3.7 copy one member's buckets as they are, without Raft or the cluster's version
+ * (`defragdb` in backend.go). So it is allowed at NOSPACE, where the upgrade could not continue without it.
+ */
+export function explainUpgrade({ members = [], downgrade }: Partial<ClusterStatus>): string | undefined {
+  const byMinor = Map.groupBy(
+    members.filter((member) => member.status !== undefined),
+    (member) => getMinorVersion(getVersion(member)),
+  );
+  const minors = [...byMinor].map(([minor, some]) => `${minor} at ${some.map(formatMember).join(', ')}`);
+  if (minors.length > 1)
+    return `the members run different minor versions (${minors.join('; ')}): finish the upgrade`;
   const end = 'finish it, or cancel it with etcdctl downgrade cancel';
   const downgrading = members.find((member) => member.status?.downgradeTo !== undefined);
   if (downgrading?.status)
     return `a downgrade to ${downgrading.status.downgradeTo} is enabled at ${formatMember(downgrading)}: ${end}`;
-  if (downgrade.kind === 'enabled') return `a downgrade is enabled: ${end}`;
-  if (downgrade.kind === 'unknown') return `the downgrade status could not be read (${downgrade.message})`;
+  if (downgrade?.kind === 'enabled') return `a downgrade is enabled: ${end}`;
+  if (downgrade?.kind === 'unknown') return `the downgrade status could not be read (${downgrade.message})`;
   return undefined;
 }
 
@@ -93,7 +98,7 @@ export const NO_THRESHOLD = 'no member reaches a threshold';
 
 /** The part of the cluster's status that decides with a member's sizes. */
 type Sizing = Pick<ClusterStatus, 'alarms' | 'quotas' | 'disk' | 'isDiskUnknown'> &
-  Partial<Pick<ClusterStatus, 'members'>>;
+  Partial<Pick<ClusterStatus, 'members' | 'downgrade'>>;
 
 /**
  * Whether a member is worth defragmenting at its current sizes. Decided for the plan, and again after the compaction.
@@ -141,6 +146,8 @@ export function decideMember(
       `not needed: ${[...rules.flatMap(({ text }) => text ?? []), ...result].join('; ')}`,
     );
   }
+  const upgrade = isFull ? undefined : explainUpgrade(cluster);
+  if (upgrade !== undefined) return refuse('etcd-upgrade-unfinished', upgrade);
   const full = findDiskProblem(member, cluster, policy, trustedSize);
   if (full !== undefined) return refuse(cluster.isDiskUnknown ? 'etcd-disk-unknown' : 'etcd-disk-full', full);
   return proceed(`${reached.text}, ${formatMebibytes(computeGain(status, trustedSize))} can be reclaimed`);
@@ -187,6 +194,19 @@ export function decideMembers(
     const waits = excess !== undefined && decision.do && !ignoresMaxPause(member, cluster, policy);
     return { member, decision: waits ? skip(excess.code, excess.message) : decision };
   });
+}
+
+/** Combines the refusals for members into that of the step, with each reason once. */
+export function joinRefusals(
+  decided: readonly { member: Member; decision: Decision }[],
+): Declined | undefined {
+  const refused = decided.flatMap(({ member, decision }) =>
+    isRefused(decision) ? { member, ...decision } : [],
+  );
+  const reasons = [...Map.groupBy(refused, ({ reason }) => reason)].map(
+    ([reason, some]) => `${some.map(({ member }) => formatMember(member)).join(', ')}: ${reason}`,
+  );
+  return refused[0] && refuse(refused[0].code, reasons.join('; '));
 }
 
 /** Whether a rule asks for a defragmentation, and by which figure. */

@@ -8,7 +8,7 @@ import {
   computeTarget,
   computeWindow,
 } from './compact.ts';
-import { listDefragmentationWarnings, decideMembers, listUndecided } from './defragment.ts';
+import { listDefragmentationWarnings, decideMembers, explainUpgrade, listUndecided } from './defragment.ts';
 import { findDataProblems, findProblems, listHealthWarnings } from './health.ts';
 import { listQuotaWarnings } from './quota.ts';
 import { type BackupSource, rankBackupSources } from './backup.ts';
@@ -46,6 +46,7 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
   const hasWindowWarnings = steps.compact.do || (cluster.timeline !== undefined && problems.length === 0);
   const start = Math.max(cluster.compactRevision ?? 0, steps.compact.do ? (compactTarget ?? 0) : 0);
   const undecided = listUndecided(cluster, policy);
+  const upgrade = steps.defragment.do ? explainUpgrade(cluster) : undefined;
   return {
     problems,
     warnings: [
@@ -53,6 +54,7 @@ export function createPlan(cluster: ClusterStatus, policy: Policy): Plan {
       ...listHealthWarnings(cluster),
       ...listQuotaWarnings(cluster, policy),
       ...(hasWindowWarnings ? listCompactionWarnings(cluster, policy) : []),
+      ...(upgrade === undefined ? [] : [withCode('etcd-upgrade-unfinished', upgrade)]),
       ...listDeadlineWarnings(cluster, policy),
     ],
     defragRisks: steps.defragment.do ? listDefragmentationWarnings(cluster) : [],

@@ -1,4 +1,3 @@
-import { listMessages, withCode } from '../../errors.ts';
 import {
   type ClusterStatus,
   COMMITS_UNTIL_FREE,
@@ -8,8 +7,8 @@ import {
 } from '../../etcd/types.ts';
 import { formatPercent } from '../../util/format.ts';
 import { hasRoom, mayShrinkWindow } from './compact.ts';
-import { type Decision, type Declined, type Policy, proceed, refuse, skip } from './decision.ts';
-import { decideMembers, listUndecided, NO_THRESHOLD } from './defragment.ts';
+import { type Decision, isRefused, type Policy, proceed, refuse, skip } from './decision.ts';
+import { decideMembers, joinRefusals, listUndecided, NO_THRESHOLD } from './defragment.ts';
 import { computeWorstSize } from './expected-size.ts';
 import { listCorruptAlarms } from './health.ts';
 import { describePause } from './pause.ts';
@@ -92,10 +91,10 @@ function predictDefragmentation(
       atBest: best[index]?.decision ?? decision,
     }))
     .filter(({ member }) => !member.learner);
-  const refusals = voters.flatMap(({ member, now, atBest }) =>
-    isRefused(now) && isRefused(atBest) ? withCode(now.code, `${formatMember(member)}: ${now.reason}`) : [],
+  const refusal = joinRefusals(
+    voters.filter(({ atBest }) => isRefused(atBest)).map(({ member, now }) => ({ member, decision: now })),
   );
-  if (refusals[0]) return refuse(refusals[0].code, listMessages(refusals).join('; '));
+  if (refusal) return refusal;
   const decided = voters.filter(({ member }) => !undecided.includes(member));
   const certain = decided.filter(({ now }) => now.do).map(({ member }) => member);
   const possible = decided.filter(({ now, atBest }) => !now.do && atBest.do).map(({ member }) => member);
@@ -113,8 +112,6 @@ function predictDefragmentation(
   ].join('; ');
   return certain.length > 0 ? proceed(reason) : proceedIf(reason);
 }
-
-const isRefused = (decision: Decision): decision is Declined => !decision.do && decision.status === 'refused';
 
 const formatNames = (members: readonly Member[]): string => members.map(({ name }) => name).join(', ');
 

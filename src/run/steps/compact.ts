@@ -1,6 +1,7 @@
 import type { LossDecision } from '../../backup/loss/decide.ts';
 import type { Code } from '../../codes.ts';
 import { Failure, listMessages } from '../../errors.ts';
+import { isAtNoSpace } from '../../etcd/alarms.ts';
 import { readCompactRevision } from '../../etcd/client/maintenance.ts';
 import type { Permit } from '../../etcd/client/connection.ts';
 import { compactPhysically } from '../../etcd/cluster/changes.ts';
@@ -43,15 +44,18 @@ import type { StepResult } from '../plan/steps.ts';
  */
 export async function compact(run: Run, gate: Gate, losses: LossDecision | undefined): Promise<StepResult> {
   const { cluster, config, plan, recorder } = run;
+  const newest = findNewestCompactable(gate.guarantee, cluster);
+  const from = cluster.compactRevision;
   // The database may have filled up, or an operator may have made room, since the plan was made.
-  const current = await gate.waitUntilSafe();
+  const current = await gate.begin(
+    (now) => isAtNoSpace(now) || (computeTarget(newest, computeWindow(now, config)) ?? 0) > (from ?? 0),
+  );
+  if (current === undefined) return skip('step-not-needed', 'nothing new to compact');
   if (losses?.compactionWaits && canCompactionWait(current, config, run.isRescue))
     return skip('data-loss-suspected', KEEPS_HISTORY);
   const planned = computeWindow(current, config);
   for (const warning of listCompactionWarnings(current, config))
     if (!listMessages(plan.warnings).includes(warning.message)) recorder.warn(warning.code, warning.message);
-  const newest = findNewestCompactable(gate.guarantee, cluster);
-  const from = cluster.compactRevision;
   let kept = planned;
   let target = computeTarget(newest, kept);
   // Repeating a compaction only prepares a defragmentation. If the plan expected none, that is not worth streaming the members.

@@ -34,11 +34,12 @@ import { extendRun, type Run } from '../context.ts';
 import type { Gate } from '../gate.ts';
 import { measureSize } from '../measure.ts';
 import { adviseOnGrowth, adviseOnRecentDeletion } from '../plan/advice.ts';
-import { refuse, skip } from '../plan/decision.ts';
+import { isRefused, skip } from '../plan/decision.ts';
 import {
   decideMember,
   decideMembers,
   isDefragmented,
+  joinRefusals,
   listUndecided,
   NO_THRESHOLD,
 } from '../plan/defragment.ts';
@@ -63,10 +64,13 @@ interface Defragmentation extends Run {
 export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
   const { waitMs: steadyMs, timeoutMs } = run.config.defrag;
   try {
-    if (run.lock.hasTakenOver) await gate.waitUntilSafe({ steadyMs, timeoutMs });
     // The sizes after the compaction decide.
-    const expected = await findExpectedSize(run, gate);
-    const cluster = await gate.waitUntilSafe();
+    const wait = run.lock.hasTakenOver ? { steadyMs, timeoutMs } : undefined;
+    const begun = await gate.begin((now) => hasWork(now, run.config), wait);
+    if (begun === undefined) return skip('step-not-needed', NO_THRESHOLD);
+    const isUndecided = listUndecided(begun, run.config).length > 0;
+    const expected = isUndecided ? await findExpectedSize(run, begun, gate) : undefined;
+    const cluster = isUndecided ? await gate.waitUntilSafe() : begun;
     const input = extendRun(run, { gate, expected });
     const { picked, refused, tooLong: expectedTooLong, growing } = pickMembers(input, cluster);
     const growth = warnOfGrowth(input, cluster, growing);
@@ -74,7 +78,7 @@ export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
     if (tooLong) run.recorder.warnAndLog(tooLong.code, tooLong.message);
     await recordPauses(run, pauses);
 
-    if (refused[0]) return refuse(refused[0].code, listMessages(refused).join('; '));
+    if (refused) return refused;
     const reason = `${pauses.length} of ${cluster.members.length} members defragmented`;
     if (pauses.length > 0) return { status: 'done', reason };
     const leftOut = tooLong ?? growth;
@@ -85,11 +89,20 @@ export async function defragment(run: Run, gate: Gate): Promise<StepResult> {
   }
 }
 
-/** Measures the size after a defragmentation, if that can change a decision. */
-async function findExpectedSize(run: Run, gate: Gate): Promise<number | undefined> {
-  const { guarantee } = gate;
-  const cluster = await gate.waitUntilSafe();
-  if (listUndecided(cluster, run.config).length === 0) return undefined;
+/** Whether a member that responds can be worth a defragmentation. Without one that responds, that is unknown. */
+function hasWork(cluster: ClusterStatus, config: Config): boolean {
+  const decisions = decideMembers(cluster, config, 0).flatMap(({ member, decision }) =>
+    member.status ? decision : [],
+  );
+  return decisions.length === 0 || decisions.some((decision) => decision.do || isRefused(decision));
+}
+
+/** Measures the size after a defragmentation. */
+async function findExpectedSize(
+  run: Run,
+  cluster: ClusterStatus,
+  { guarantee }: Gate,
+): Promise<number | undefined> {
   const measured = await measureSize(run, cluster, guarantee);
   if (measured !== undefined || guarantee.kind !== 'verified') return measured;
   return predictWithoutMeasurement(guarantee.manifest, cluster, run.config);
@@ -122,19 +135,17 @@ async function recordPauses({ client, cluster, config }: Run, pauses: readonly P
 /** The members that are worth it, and why others that are must be left alone. */
 function pickMembers({ config, expected, recorder }: Defragmentation, cluster: ClusterStatus) {
   const picked: Member[] = [];
-  const refused: Diagnostic[] = [];
   let tooLong: Diagnostic | undefined;
   const growing: { member: Member; reason: string }[] = [];
-  for (const { member, decision } of decideMembers(cluster, config, expected)) {
+  const decided = decideMembers(cluster, config, expected);
+  for (const { member, decision } of decided) {
     if (member.learner) continue;
     recorder.recordMember(member.id, { defragmented: false, code: decision.code, reason: decision.reason });
     if (decision.do) picked.push(member);
     else if (decision.code === 'defrag-pause-too-long') tooLong = withCode(decision.code, decision.reason);
     else if (decision.code === 'quota-nearly-full') growing.push({ member, reason: decision.reason });
-    else if (decision.status === 'refused')
-      refused.push(withCode(decision.code, `${formatMember(member)}: ${decision.reason}`));
   }
-  return { picked, refused, tooLong, growing };
+  return { picked, refused: joinRefusals(decided), tooLong, growing };
 }
 
 /** Warns once of the nearly full members that were left out because their files would grow. */

@@ -28,7 +28,15 @@ const withLearner = (version: string, learnerVersion?: string) => {
   const status = learnerVersion === undefined ? null : { version: learnerVersion };
   return fakeCluster([...running(version).members, fakeMember('d', { learner: true, status })]);
 };
-const defragment = (cluster: ClusterStatus, env = {}) => plan(cluster, env).steps.defragment;
+/** Every member is worth a defragmentation, unless `env` says otherwise. */
+function defragment(cluster: ClusterStatus, env = {}) {
+  const { steps, members } = plan(cluster, {
+    DEFRAG_MIN_FRAGMENTATION: '0',
+    DEFRAG_MIN_DB_SIZE: '0',
+    ...env,
+  });
+  return steps.defragment.do && members[0]?.decision.do === false ? members[0].decision : steps.defragment;
+}
 
 test('a cluster is defragmented only if its versions are safe and no upgrade is in progress', (t) => {
   const [upgrading, disabled] = ['refused etcd-upgrade-unfinished', 'skipped step-disabled'] as const;
@@ -37,6 +45,19 @@ test('a cluster is defragmented only if its versions are safe and no upgrade is 
   assertDecisions(t, {
     'two patch versions': [defragment(running('3.6.16', '3.6.9')), 'do'],
     'two minor versions': [defragment(running('3.6.16', '3.5.9', '3.6.16')), upgrading],
+    'two minor versions without work': [
+      defragment(running('3.6.16', '3.5.9'), { DEFRAG_MIN_FRAGMENTATION: '0.99' }),
+      NOT_NEEDED,
+    ],
+    'two minor versions at NOSPACE': [
+      defragment({ ...running('3.6.16', '3.5.9'), alarms: [{ type: 'NOSPACE', memberId: toMemberId('a') }] }),
+      'do',
+    ],
+    'a downgrade of 3.5': [defragment({ ...running('3.5.30'), downgrade: { kind: 'enabled' } }), upgrading],
+    'an unknown downgrade status': [
+      defragment({ ...running('3.5.30'), downgrade: { kind: 'unknown', message: 'timeout' } }),
+      upgrading,
+    ],
     'a pre-release of the next minor version': [defragment(running('3.6.16', '3.7.0-rc.1')), upgrading],
     'a learner of another minor version': [defragment(withLearner('3.6.16', '3.7.0')), upgrading],
     'a downgrade at one member': [defragment(downgrading), upgrading],
@@ -58,7 +79,7 @@ test('a cluster is defragmented only if its versions are safe and no upgrade is 
 
 test('a risky version causes one warning, a bad one another for each member, but only if it is defragmented', (t) => {
   const warnings = [
-    plan(running('3.6.16', '3.5.9')),
+    plan(running('3.6.16', '3.6.9')),
     plan(running('3.5.3'), { DEFRAG_ENABLED: 'false' }),
     plan(running('3.6.4', '3.6.4')),
     plan(running('3.4.23')),

@@ -206,17 +206,10 @@ test('the recheck before a change refuses a new membership or CORRUPT, and waits
   t.assert.snapshot(reasons);
 });
 
-test('an upgrade or a downgrade during the run stops only the defragmentation', (t) => {
-  const unfinished = 'never etcd-upgrade-unfinished';
+test('an upgrade during the run stops only the defragmentation', (t) => {
   const reasons = assertRechecks(['defragment'], {
     'a patch upgrade': ['never cluster-changed', withStatus({ version: '3.6.17' })],
     'a minor upgrade': ['never cluster-changed', withStatus({ version: '3.7.3' })],
-    'a downgrade of 3.6': [unfinished, withStatus({ downgradeTo: '3.5.0' })],
-    'a downgrade of 3.5': [unfinished, three([], { downgrade: { kind: 'enabled' } })],
-    'an unknown downgrade status': [
-      unfinished,
-      three([], { downgrade: { kind: 'unknown', message: 'timeout' } }),
-    ],
   });
   t.assert.snapshot(reasons);
 });
