@@ -3,7 +3,6 @@ import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { format } from 'node:util';
-import { setFlagsFromString } from 'node:v8';
 import packageJson from '../package.json' with { type: 'json' };
 import {
   EXIT,
@@ -14,7 +13,7 @@ import {
   toDiagnostic,
   withCode,
 } from './errors.ts';
-import { collectGarbage, GARBAGE_FLAGS } from './util/node-workarounds/garbage.ts';
+import { collectGarbage, setGarbageFlags } from './util/node-workarounds/garbage.ts';
 
 // The entry point: the only file that touches the process.
 
@@ -28,8 +27,7 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
 // process. The image's entry point prevents it from the first moment on, with --disable-sigusr1.
 process.on('SIGUSR1', () => undefined);
 
-// Before any code is loaded, because loading would grow the young generation.
-setFlagsFromString(GARBAGE_FLAGS.join(' '));
+setGarbageFlags();
 
 // Without a final garbage collection, `process.exit` can hang.
 process.on('exit', collectGarbage);
