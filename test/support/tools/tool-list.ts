@@ -174,7 +174,7 @@ export const AZURITE: Tool = {
   npm: 'azurite',
 };
 
-/** Docker Compose as a program of its own, in the newest version of conda-forge. */
+/** Docker Compose as a program of its own, in the newest version of conda-forge. That build prints no number. */
 export const DOCKER_COMPOSE: Tool = {
   name: 'docker-compose',
   version: '5.5',
@@ -182,6 +182,7 @@ export const DOCKER_COMPOSE: Tool = {
   package: 'github.com/docker/compose/v5/cmd',
   stamps: ['github.com/docker/compose/v5/internal.Version'],
   conda: 'docker-compose',
+  banner: 'Docker Compose version',
   takes: '2 minutes',
 };
 
