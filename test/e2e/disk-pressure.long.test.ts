@@ -7,7 +7,7 @@ import { MIB } from '../support/util/units.ts';
 import { waitUntil } from '../support/util/wait.ts';
 import { completeJob, install, parseJobLog } from './release.ts';
 
-test("runs replace their oldest backups, and stay above a real kubelet's threshold", WITH_LOOP, async () => {
+test("runs replace older backups, and stay above a real kubelet's threshold", WITH_LOOP, async () => {
   await using disk = await createExt4Disk(40 * 1024 * MIB);
   await using node = await startNode({ disk: disk.path });
   await fill(node.etcd, { prefix: '/ballast/', keys: 200, valueBytes: 100_000 });
@@ -18,13 +18,13 @@ test("runs replace their oldest backups, and stay above a real kubelet's thresho
 
   for (let night = 1; night < 10; night += 1) {
     const { warningCodes, backups } = await run(night);
-    assert.deepEqual([warningCodes.includes('store-full'), backups], [true, Math.min(5, night + 1)]);
+    assert.deepEqual([warningCodes.includes('store-full'), backups], [true, Math.min(4, night + 1)]);
   }
   const hasHadPressure = async () =>
     (await node.kubectl('get', 'events', '--output=jsonpath={..reason}')).includes('NodeHasDiskPressure');
   assert.equal(await hasHadPressure(), false);
 
-  // The room for one more backup was all that kept kubelet quiet.
-  await disk.leaveFree((await disk.readFree()) - storedBytes);
+  // The room for the next backup was all that kept kubelet quiet.
+  await disk.leaveFree((await disk.readFree()) - 2 * storedBytes);
   await waitUntil('the node has disk pressure', hasHadPressure, 120_000);
 });

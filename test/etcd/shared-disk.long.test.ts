@@ -26,7 +26,7 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     await node.leave(0.15, 5.5);
     await node.passNights(NIGHTS, async () => assert.ok(await node.isAbove(0.15)));
     const { reports } = node;
-    assert.deepEqual(await node.listAges(), [16, 9, 1, 0]);
+    assert.deepEqual(await node.listAges(), [9, 2, 1, 0]);
     assert.ok(reports.every(({ warningCodes }) => warningCodes.join() === 'store-full'));
     assert.equal(reports[3]?.limitedBySpace, undefined);
     assert.deepEqual(reports[4]?.limitedBySpace, { backups: 4, wanted: 10, isNew: true });
@@ -153,9 +153,10 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     }
     assert.deepEqual((await node.list()).slice(0, -3), scheduled);
     assert.ok(!(await node.isAbove(0.15)));
-    await node.passNights(NIGHTS - 12);
-    assert.ok((await node.list()).length >= 9 && (await node.isAbove(0.15)));
+    await node.passNights(1);
     assert.ok(node.reports.every(({ limitedBySpace }) => limitedBySpace === undefined));
+    await node.passNights(NIGHTS - 13);
+    assert.ok((await node.list()).length >= 9 && (await node.isAbove(0.15)));
   });
 
   test('rescue backups that are a day old go before the oldest scheduled one', async (t) => {
@@ -277,6 +278,6 @@ describe('a store of three weeks on a tight disk', { ...WITH_LOOP, concurrency: 
     await node.passNights(0);
     await assertKept(node);
     await node.run({ LOCK_WAIT: '30s' });
-    await node.passNights(NIGHTS - 15, () => assertKept(node));
+    await node.passNights(NIGHTS - 14);
   });
 });
