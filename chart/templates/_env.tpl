@@ -22,7 +22,7 @@ less. The chart's defaults are those of the program.
 {{- $_ := set $variables "LOCK_WAIT" .Values.lockWait }}
 {{- $_ := set $variables "MEMBER_WAIT" "2m" }}
 {{- end }}
-{{- $_ := set $variables "BACKUP_OVERDUE_AFTER" (printf "%sh" (include "etcd-upkeep.noSuccessHours" .)) }}
+{{- $_ := set $variables "BACKUP_OVERDUE_AFTER" (include "etcd-upkeep.overdueAfter" .) }}
 {{- $stores := list .Derived.store }}
 {{- /* Without a second store, the job refuses all variables for it. */}}
 {{- if and .Derived.hasCopy (not $isGuard) }}
@@ -75,6 +75,13 @@ less. The chart's defaults are those of the program.
 {{- /* The guard would refuse the variables of the second store, and needs none of its secrets. */}}
 {{- include "etcd-upkeep.extraEnv" (dict "root" . "except" (ternary "^BACKUP_COPY_" "" $isGuard)) }}
 {{- end }}
+{{- end }}
+
+{{/* A backup is overdue when the first alert on a schedule that takes one would fire. The program's minimum is an hour. */}}
+{{- define "etcd-upkeep.overdueAfter" -}}
+{{- $minutes := include "etcd-upkeep.noSuccessHours" . | int64 | mul 60 }}
+{{- if .Values.backup.schedule }}{{ $minutes = include "etcd-upkeep.noBackupMinutes" . | int64 | max 60 | min $minutes }}{{ end }}
+{{- if mod $minutes 60 }}{{ $minutes }}m{{ else }}{{ div $minutes 60 }}h{{ end }}
 {{- end }}
 
 {{/*

@@ -119,10 +119,14 @@ describe('the environment', () => {
     assert.deepEqual(loadConfig(rendered), expected);
   });
 
-  test('a backup is overdue when the alert on runs would fire', async () => {
+  test('a backup is overdue by the most frequent schedule that takes one', async () => {
     const cases = [
       [{ schedule: '@weekly' }, 170],
-      [{ backup: { schedule: '@hourly' } }, 26],
+      [{ backup: { schedule: '@hourly' } }, 2.25],
+      [{ schedule: '@weekly', backup: { schedule: '0 */6 * * *' } }, 8.25],
+      [{ backup: { schedule: '*/5 * * * *' } }, 1],
+      [{ backup: { schedule: '0 9-17 * * 1-5' } }, 26],
+      [{ backup: { schedule: '@hourly' }, prometheusRule: { backup: { noSuccessMinutes: 600 } } }, 10],
       [{ prometheusRule: { runs: { noSuccessHours: 99_999 } } }, 99_999],
     ] as const;
     for (const [values, hours] of cases) {
