@@ -2,7 +2,6 @@ import { isOrphan, readListing } from '../backup/catalog.ts';
 import { findAgeLimitMs, findNewestBackup, isOverdue } from '../backup/freshness.ts';
 import { formatProgram, summarizeLoss, toLossHold } from '../backup/loss/advice.ts';
 import { decideLosses, type LossAlarm } from '../backup/loss/decide.ts';
-import type { BackupFacts, NodeRecord } from '../backup/loss/formats.ts';
 import { readStoreKnowledge } from '../backup/loss/gather.ts';
 import { getStartTime, type Knowledge } from '../backup/loss/knowledge.ts';
 import { readNodeRecords, selectRecords } from '../backup/loss/records.ts';
@@ -14,7 +13,7 @@ import type { ClusterClient } from '../etcd/cluster/discover.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
 import { requireMountedStore } from '../repository/unmounted.ts';
 import { toRepository } from '../run/context.ts';
-import { describeEmptiedStore, identifySharedStore } from '../run/emptied-store.ts';
+import { describeEmptiedStore, identifySharedStore, listBackupsElsewhere } from '../run/emptied-store.ts';
 import { withStoreLimit } from '../run/preview.ts';
 import { openStore } from '../storage/open.ts';
 import type { Store } from '../storage/store.ts';
@@ -24,7 +23,7 @@ import { formatWhen, pluralize } from '../util/format.ts';
 // Whether the backups of a running cluster need an action, for `status` and `check`. It only reads.
 
 /** `node` is set if only etcd's record shows the backup, because it is on that node's disk. */
-export type NewestBackup = { name: string; time: string; node?: string } | { reason: string };
+export type NewestBackup = { name: string; time: string; node?: string | undefined } | { reason: string };
 
 export interface BackupState {
   newest: NewestBackup;
@@ -81,19 +80,20 @@ async function assessStore(target: BackupTarget & { store: Store }): Promise<Bac
   const knowledge = { threshold: 0, now, clusterId: cluster.id, first, node, records };
 
   const isOnNodes = node !== undefined && identifySharedStore(context) === undefined;
-  const elsewhere = isOnNodes ? findNewestElsewhere(records, node, now.getTime()) : undefined;
+  // This node's own disk shows better than its record what it has.
+  const elsewhere = (isOnNodes ? await listBackupsElsewhere(context, records) : []).find(
+    ({ startedAt }) => !isAhead({ at: new Date(startedAt) }, now.getTime()),
+  );
   const isElsewhere = elsewhere && (!own || getStartTime(elsewhere) > getStartTime(own.manifest));
   const newest = isElsewhere ? elsewhere : own?.manifest;
-  // A cluster that was restored by hand has a new ID. Its predecessor's backups still show whether runs have stopped.
-  const stored = own ?? skipped.find(({ fault }) => fault === 'other-id');
-  const last = newest ?? stored?.manifest;
-  const earlier = stored ? entries.slice(entries.indexOf(stored.entry)) : [];
-  const limitMs = overdueAfterMs ?? findAgeLimitMs(stored?.manifest, earlier);
+  const earlier = own ? entries.slice(entries.indexOf(own.entry)) : [];
+  const limitMs = overdueAfterMs ?? findAgeLimitMs(own?.manifest, earlier);
 
   const program = formatProgram(config);
   const emptied = await describeEmptiedStore(context, knowledge);
   // No run replaces a backup that is dated in the future, so it counts only if there is no other one.
   const damaged = skipped.find((one) => isUnusable(one) && (one.fault !== 'ahead' || !newest));
+  const scope = isOnNodes && records.length === 0 ? ' on this node (etcd has no record of other nodes)' : '';
   return {
     newest: newest
       ? { name: newest.name, time: newest.startedAt, ...(isElsewhere && { node: elsewhere.node }) }
@@ -101,21 +101,21 @@ async function assessStore(target: BackupTarget & { store: Store }): Promise<Bac
     problems: [
       ...(await listAlarms(context, knowledge)).map((alarm) => describeAlarm(alarm, program)),
       ...(emptied === undefined ? [] : [withCode('backups-lost', `${emptied}. Then start a run`)]),
-      ...(last && isOverdue(last.startedAt, limitMs, now.getTime())
-        ? [describeOverdue(last, limitMs, isOnNodes && records.length === 0)]
+      ...(newest && isOverdue(newest.startedAt, limitMs, now.getTime())
+        ? [describeOverdue(newest, limitMs, scope)]
         : []),
       ...(damaged ? [describeDamaged(damaged, isOnNodes ? ` on the node ${node}` : '')] : []),
+      ...(newest || emptied || damaged ? [] : [describeMissing(config, scope)]),
     ],
   };
 }
 
-/** This node's own disk shows better than its record what it has. */
-const findNewestElsewhere = (records: readonly NodeRecord[], node: string, now: number) =>
-  records
-    .map(({ newest }) => newest)
-    .filter((one): one is BackupFacts & { node: string } => one.node !== undefined && one.node !== node)
-    .filter((one) => !isAhead({ at: new Date(one.startedAt) }, now))
-    .toSorted((a, b) => getStartTime(b) - getStartTime(a))[0];
+/** Nothing tells a new installation from one whose runs have all failed, or from an emptied directory. */
+const describeMissing = ({ dryRun }: Config, scope: string): Diagnostic =>
+  withCode(
+    'backup-not-found',
+    `this cluster has no backup${scope}. ${dryRun ? 'Turn off DRY_RUN, and start' : 'Start'} a run`,
+  );
 
 /** A data file without a manifest can be that of a run in progress. */
 const isUnusable = ({ entry, fault }: BadBackup): boolean => entry.hasManifest && fault !== 'other-id';
@@ -143,12 +143,11 @@ const describeAlarm = (alarm: LossAlarm, program: string): Diagnostic =>
     `${summarizeLoss(toLossHold(alarm))}. For the next steps, run ${program} list${alarm.place === 'copy' ? ' --store copy' : ''}`,
   );
 
-function describeOverdue(last: { startedAt: string }, limitMs: number, lacksRecords: boolean): Diagnostic {
-  const limit = pluralize(Number((limitMs / HOUR_MS).toPrecision(6)), 'hour');
-  const doubt = lacksRecords ? ' on this node (etcd has no record of the other nodes)' : '';
+function describeOverdue(last: { startedAt: string }, limitMs: number, scope: string): Diagnostic {
+  const limit = pluralize(Number((limitMs / HOUR_MS).toFixed(2)), 'hour');
   return withCode(
     'backup-stale',
-    `the newest backup${doubt} is from ${formatWhen(last.startedAt)}, and the limit is ${limit}. Find out why runs fail or do ` +
+    `the newest backup${scope} is from ${formatWhen(last.startedAt)}, and the limit is ${limit}. Find out why runs fail or do ` +
       'not start, and then start one',
   );
 }

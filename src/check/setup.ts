@@ -122,11 +122,7 @@ async function checkSecondStore(shared: Shared, isValid: boolean): Promise<Findi
 async function checkBackups(target: BackupTarget): Promise<Finding[]> {
   const { newest, problems } = await assessBackups(target, target.config.backup.timeoutMs);
   if (problems.length > 0) return problems.map(({ code, message }) => warned('backups', code, message));
-  return [
-    'reason' in newest
-      ? skipped('backups', 'there is none yet')
-      : passed('backups', `the newest is from ${formatNewest(newest)}`),
-  ];
+  return [passed('backups', `the newest is from ${formatNewest(newest)}`)];
 }
 
 /** A bucket's policy can depend on the cluster's prefix. A directory can be tested without the cluster's name. */
@@ -279,5 +275,5 @@ async function openNewest(repository: Source, identities: readonly string[]): Pr
       `${name}: ${error.message}`,
     );
   }
-  return passed(ROW, `decrypts ${name}`);
+  return passed(ROW, `fits ${name}; verify tests whether that backup is intact`);
 }

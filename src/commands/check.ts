@@ -10,8 +10,8 @@ export const command = defineCommand({
   synopsis: '[--notify] [-o json]',
   help: `Reads the same variables as a run. Tests the members, the permissions, the
 certificates, the quota, the free space, and both stores. Warns if the backups
-are overdue, lost or unusable, and of a suspected data loss. If
-BACKUP_AGE_IDENTITY_FILE is set, tests that it decrypts the newest backup.
+are missing, overdue or unusable, and of a suspected data loss. If
+BACKUP_AGE_IDENTITY_FILE is set, tests that the key fits the newest backup.
 
 Changes nothing in etcd. Writes a small probe file to each store, and deletes it
 if the store allows that. Sends no heartbeat or metrics.`,

@@ -1,12 +1,13 @@
 import { hash } from 'node:crypto';
 import { join } from 'node:path';
 import { isComplete } from '../backup/catalog.ts';
-import type { Knowledge } from '../backup/loss/knowledge.ts';
+import type { BackupFacts, NodeRecord } from '../backup/loss/formats.ts';
+import { getStartTime, type Knowledge } from '../backup/loss/knowledge.ts';
 import { readLocalRange } from '../etcd/client/keys.ts';
 import { tryEachVoter } from '../etcd/cluster/members.ts';
 import { ignoreEtcdError } from '../etcd/errors.ts';
 import { withAbort } from '../util/async.ts';
-import { STORES_PREFIX } from '../util/etcd-keys.ts';
+import { STORES_PREFIX, toResourcePath } from '../util/etcd-keys.ts';
 import { object, oneOf, parseDocument, string } from '../util/schema.ts';
 import type { LossContext } from './knowledge.ts';
 
@@ -32,10 +33,14 @@ export function identifySharedStore({ config, isGuardLoop, store }: StoreContext
 }
 
 /** It needs no quorum. @throws EtcdError */
-async function isRecorded({ client, clusterName, signal }: StoreContext, store: string): Promise<boolean> {
-  const key = Buffer.from(STORES_PREFIX + clusterName);
+async function readKey({ client, signal }: StoreContext, name: string) {
+  const key = Buffer.from(name);
   const reading = tryEachVoter(client, undefined, (connection) => readLocalRange(connection, { key }));
-  const parsed = parseDocument(RECORD, String((await withAbort(reading, signal)).kvs[0]?.value));
+  return (await withAbort(reading, signal)).kvs[0];
+}
+
+async function isRecorded(run: StoreContext, store: string): Promise<boolean> {
+  const parsed = parseDocument(RECORD, String((await readKey(run, STORES_PREFIX + run.clusterName))?.value));
   return parsed.ok && parsed.value.store === store;
 }
 
@@ -46,6 +51,27 @@ export async function recordSharedStore(run: StoreContext): Promise<void> {
   const value = Buffer.from(JSON.stringify({ format: 1, store }));
   await tryEachVoter(run.client, undefined, (connection) =>
     connection.call((options) => connection.rpc.putStoreRecord(run.clusterName, value, options)),
+  );
+}
+
+/**
+ * Lists the newest backup of each other node that still exists, newest first. A Node that was created after the backup may be
+ * another machine with the same name. If etcd lacks this node too, it does not store these nodes, and every record counts.
+ * @throws EtcdError
+ */
+export async function listBackupsElsewhere(
+  run: StoreContext,
+  records: readonly NodeRecord[],
+): Promise<BackupFacts[]> {
+  const { backup, objectPrefix } = run.config;
+  const readNode = (name = '') => readKey(run, objectPrefix + toResourcePath('nodes') + name);
+  const others = records
+    .flatMap(({ newest }) => (newest.node === undefined || newest.node === backup.node ? [] : newest))
+    .toSorted((a, b) => getStartTime(b) - getStartTime(a));
+  if (others.length === 0 || (await readNode(backup.node)) === undefined) return others;
+  const nodes = await Promise.all(others.map(({ node }) => readNode(node)));
+  return others.filter(
+    ({ revision }, index) => Number(nodes[index]?.create_revision ?? Infinity) <= revision,
   );
 }
 
@@ -70,10 +96,17 @@ export async function describeEmptiedStore(
   const { hostPath } = config.backup;
   const last = records.find(({ newest }) => newest.node === node)?.newest;
   // The static pod uses the node's directory even if the recorded backups are on a PVC or a share, and cannot know that.
-  if (isGuardLoop || hostPath === undefined || last === undefined) return undefined;
+  if (isGuardLoop || hostPath === undefined || records.length === 0) return undefined;
+  if (last !== undefined)
+    return (
+      `backups are missing on the node ${node}: ${join(hostPath, clusterName)} has no earlier backup, but etcd has a record of ${last.name}. ` +
+      'Look for a directory that a reboot erases, a cleanup script, a share that is not mounted, or a change of the store. ' +
+      `This is expected on a replaced node. ${SEE_MANUAL}`
+    );
+
+  if ((await listBackupsElsewhere(run, records).catch(ignoreEtcdError))?.length !== 0) return undefined;
   return (
-    `backups are missing on the node ${node}: ${join(hostPath, clusterName)} has no earlier backup, but etcd has a record of ${last.name}. ` +
-    'Look for a directory that a reboot erases, a cleanup script, a share that is not mounted, or a change of the store. ' +
-    `This is expected on a replaced node. ${SEE_MANUAL}`
+    `backups are missing: they were on nodes that have since been deleted (${records.map(({ newest }) => newest.node).join(', ')}). ` +
+    `To keep backups when machines are replaced, use a bucket or a PVC. ${SEE_MANUAL}`
   );
 }

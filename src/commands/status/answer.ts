@@ -70,11 +70,7 @@ export function chooseVerdict(
     return act(`${formatQuotaUsage(fullest)}, so start a run, and follow its advice`);
   const warnings = listAllWarnings(plan).length;
   const but = warnings === 0 ? '' : `, but read the ${pluralize(warnings, 'warning')} above`;
-  const isNew = config.backup.enabled && 'reason' in backups.newest;
-  return {
-    needsAction: false,
-    reason: `etcd is healthy${isNew ? ', and awaits its first backup' : ''}${but}`,
-  };
+  return { needsAction: false, reason: `etcd is healthy${but}` };
 }
 
 export function formatAnswer(

@@ -194,7 +194,11 @@ test('backups of another cluster under the same name are a warning', async () =>
   const foreign = fakeManifest({ at: Date.now() - 60_000, cluster: { name: 'prod', id: 'abc' } });
   await putFakeBackups(path('shared/prod'), [foreign]);
   const shared = { ...env, BACKUP_STORE: path('shared') };
-  assertMentions(await assertCheck(shared, 0, 'warning store retention: store-file-unexpected'), 'abc');
+  const warnings = [
+    'warning store retention: store-file-unexpected',
+    'warning backups: backup-not-found',
+  ] as const;
+  assertMentions(await assertCheck(shared, 0, ...warnings), 'abc');
 });
 
 test('paths that a run would only warn about are warnings', async () => {

@@ -100,7 +100,7 @@ test('status ends with the newest backup that it can see, and with a verdict', a
   await using store = await scratchFolder('store');
   const env = { ...cluster.env, ...BACKUP_ONLY, CLUSTER_NAME: 'prod', BACKUP_STORE: store.path };
   const empty = await runJson(['status'], env);
-  assert.deepEqual([Object.keys(empty.newestBackup), empty.verdict.needsAction], [['reason'], false]);
+  assert.deepEqual([Object.keys(empty.newestBackup), empty.verdict.needsAction], [['reason'], true]);
 
   await runCommand([], env);
   const { backup } = assertRunEnded(await runCommand([], env), 0, 'nothing-needed');
@@ -165,7 +165,7 @@ test('status exits with 5 for an alarm, even if a run would disarm it', async ()
 
   await using store = await scratchFolder('store');
   assertRunEnded(await runCommand([], { ...env, BACKUP_STORE: store.path }), 0, 'ok');
-  assert.equal((await runJson(['status'], env)).verdict.needsAction, false);
+  assert.equal((await runJson(['status'], { ...env, BACKUP_STORE: store.path })).verdict.needsAction, false);
 });
 
 test('status reports an unreachable etcd or a wrong configuration only on standard error', async () => {

@@ -1,15 +1,19 @@
 import assert from 'node:assert/strict';
-import { rm, writeFile } from 'node:fs/promises';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { Finding } from '../../../src/check/finding.ts';
 import type { FleetReport } from '../../../src/fleet/report.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { deleteAll, fill } from '../../support/etcd/fill.ts';
+import { getEnv, render } from '../../support/kubernetes/chart.ts';
 import { shiftClock } from '../../support/process/fake-clock.ts';
 import { assertCommandEnded, runCommand, runJson } from '../../support/process/run-command.ts';
-import { getReport } from '../../support/run/report.ts';
+import { getJobScript } from '../../support/process/run-job.ts';
+import { plainEnv, runProgram } from '../../support/process/run-program.ts';
+import { getReport, listStoreWarnings } from '../../support/run/report.ts';
 import { startS3 } from '../../support/stores/s3-server.ts';
+import { REPOSITORY } from '../../support/util/repository.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { waitForNextSecond } from '../../support/util/wait.ts';
 
@@ -98,9 +102,9 @@ test('a weekly schedule is quiet after five days, by its rhythm or by the limit 
   }
 });
 
-test('a new bucket is quiet, but an emptied one is not', async () => {
+test('a new bucket needs a run, and an emptied one is reported as such', async () => {
   const env = inBucket('emptied');
-  await assertAction(env);
+  await assertAction(env, 'backup-not-found');
   await backUp(env);
   await assertAction(env);
   await s3.clear();
@@ -109,6 +113,42 @@ test('a new bucket is quiet, but an emptied one is not', async () => {
   await backUp(env);
   await assertAction(env);
 });
+
+test('a directory without a backup needs a run, unless backups are off', async () => {
+  const env = inDirectory('plain');
+  await assertAction(env, 'backup-not-found');
+  await assertAction({ ...env, BACKUP_ENABLED: 'false', BACKUP_SKIP_CONFIRMED: 'true' });
+  await backUp(env);
+  await assertAction(env);
+  await rm(join(env.BACKUP_STORE, 'plain'), { recursive: true });
+  await assertAction(env, 'backup-not-found');
+});
+
+test('a read-only store that never got a backup needs an action', async () => {
+  const env = inDirectory('read-only');
+  await mkdir(env.BACKUP_STORE);
+  const script =
+    'mount -t tmpfs -o ro none "$BACKUP_STORE"; "$@" backup >&2 || [ $? = 4 ]; "$@" status -o json';
+  const args = ['--mount', 'sh', '-ec', script, 'sh', process.execPath, getJobScript()];
+  const { verdict } = JSON.parse(await runProgram('unshare', args, { cwd: REPOSITORY, env: plainEnv(env) }));
+  assert.partialDeepStrictEqual(verdict, { needsAction: true, code: 'backup-not-found' });
+});
+
+const CHART_SCHEDULES = [
+  ['one missed hourly backup', { backup: { schedule: '@hourly' } }, 2, false],
+  ['hourly backups that have stopped', { backup: { schedule: '@hourly' } }, 20, true],
+  ['hourly backups beside a weekly run', { schedule: '@weekly', backup: { schedule: '@hourly' } }, 144, true],
+  ['a weekend', { schedule: '0 2 * * 1-5', backup: { schedule: '0 9-17 * * 1-5' } }, 62, false],
+] as const;
+
+for (const [index, [what, values, hours, isOverdue]] of CHART_SCHEDULES.entries())
+  test(`with the chart's limit, ${hours} hours are ${isOverdue ? 'overdue' : 'fine'} for ${what}`, async () => {
+    const { BACKUP_OVERDUE_AFTER = '' } = getEnv(await render({ values }));
+    const env = { ...inDirectory(`chart-${index}`), BACKUP_OVERDUE_AFTER };
+    await backUp(env, hours / 24);
+    await assertAction(env, isOverdue ? 'backup-stale' : undefined);
+    await assertFleet(env, isOverdue ? 5 : 0, isOverdue ? 'stale' : 'ok');
+  });
 
 test('revoked credentials need an action', async () => {
   const env = { ...inBucket('revoked'), AWS_SECRET_ACCESS_KEY: 'no-longer-valid' };
@@ -139,6 +179,58 @@ test("with node disks, another node's backup counts, but an emptied disk does no
     assert.partialDeepStrictEqual(await assertAction(env), { name, node: 'cp-2' });
   await rm(second.BACKUP_STORE, { recursive: true });
   await assertAction(second, 'backups-lost');
+});
+
+/** Returns functions that create and delete Nodes, with a prefix that the other tests do not see. */
+function createNodes(name: string) {
+  const OBJECT_PREFIX = `/${name}/`;
+  return {
+    on: (node: string) => ({ ...onNode(node, name), OBJECT_PREFIX }),
+    add: async (...nodes: string[]) => {
+      for (const node of nodes) await cluster.etcdctl('put', `${OBJECT_PREFIX}minions/${node}`, 'Node');
+    },
+    remove: async (...nodes: string[]) => {
+      for (const node of nodes) await cluster.etcdctl('del', `${OBJECT_PREFIX}minions/${node}`);
+    },
+  };
+}
+
+async function countLossWarnings(env: Variables): Promise<number> {
+  await waitForNextSecond();
+  return listStoreWarnings(getReport(assertCommandEnded(await runCommand(['backup'], env), 0))).length;
+}
+
+test('the backups of deleted nodes do not count, and the next run reports their loss once', async () => {
+  const { on, add, remove } = createNodes('replaced');
+  await add('a-1', 'a-2', 'a-3');
+  for (const node of ['a-1', 'a-2', 'a-3']) await backUp(on(node));
+  await add('b-1', 'b-2', 'b-3');
+  await remove('a-1', 'a-2', 'a-3');
+  assert.deepEqual(Object.keys(await assertAction(on('b-1'), 'backups-lost')), ['reason']);
+  assert.deepEqual([await countLossWarnings(on('b-1')), await countLossWarnings(on('b-2'))], [1, 0]);
+  await assertAction(on('b-3'));
+});
+
+test('a backup counts while its Node exists, but not on a new Node with the same name', async () => {
+  const { on, add, remove } = createNodes('one');
+  await add('cp-1', 'cp-2', 'cp-3');
+  for (const node of ['cp-1', 'cp-2', 'cp-3']) await backUp(on(node));
+  // A node that is powered off gets a new status.
+  await add('cp-3', 'cp-4');
+  assert.equal((await assertAction(on('cp-4'))).node, 'cp-3');
+  await remove('cp-3');
+  assert.equal((await assertAction(on('cp-4'))).node, 'cp-2');
+  await remove('cp-2');
+  await add('cp-2');
+  assert.equal((await assertAction(on('cp-4'))).node, 'cp-1');
+  assert.equal(await countLossWarnings(on('cp-4')), 0);
+});
+
+test("every record counts if etcd stores another cluster's Nodes", async () => {
+  const { on, add } = createNodes('hosted');
+  await add('tenant-1');
+  await backUp(on('host-1'));
+  assert.equal((await assertAction(on('host-2'))).node, 'host-1');
 });
 
 test("the nodes' records do not count for a volume that they share", async () => {

@@ -19,7 +19,10 @@ export async function assertCheck(
   assert.equal(result.stderr, '');
   const { checks, exitCode }: { checks: Finding[]; exitCode: number } = JSON.parse(result.stdout);
   const text = checks.map(({ status, name, message }) => `${status} ${name}: ${message}`).join('\n');
+  // Most tests start with an empty store. test/stores/commands/all-clear.long.test.ts asserts that warning.
+  const isEmpty = /^ok store list: 0 /m.test(text);
   const notable = checks
+    .filter((one) => !(isEmpty && one.name === 'backups' && one.code === 'backup-not-found'))
     .filter(({ status }) => status === 'failed' || status === 'warning')
     .map((one) => `${one.status} ${one.name}: ${one.code}`);
   assert.deepEqual([result.code, exitCode, ...notable], [code, code, ...expected], text);
