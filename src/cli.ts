@@ -10,7 +10,7 @@ import {
 import { createEnvironmentReader, listSecrets } from './config/environment.ts';
 import { extractSecrets } from './config/secrets.ts';
 import { type Diagnostic, EXIT, formatWarning, toExitCode, withCode } from './errors.ts';
-import { checkServiceSettings, findServiceSettings } from './node/service-settings.ts';
+import { checkServiceSettings, findServiceSettings, omitSinks } from './node/service-settings.ts';
 
 /** All commands, in the order of the overview. Each is loaded on demand, so those that need only a store start without gRPC. */
 export const COMMANDS: CommandTable = {
@@ -54,12 +54,25 @@ async function forwardWarnings(
   for (const warning of early) listen(warning);
 }
 
+/**
+ * Whether the command gets the sinks of the service or the release whose settings it inherits. A report of `fleet` or `drill`
+ * there would hide a failure of the schedule. `check` tests the sinks, and sends only with `--notify`.
+ */
+export function inheritsSinks(args: readonly string[]): boolean {
+  try {
+    return ['run', 'backup', 'guard', 'check'].includes(findCommand(COMMANDS, args).name);
+  } catch {
+    return false; // `main` reports the wrong command line.
+  }
+}
+
 /** Runs the command that the arguments name, by default `run`. @returns the exit code */
 export async function main(context: ProcessContext): Promise<number> {
   const flagVariables = readFlagVariables(context.args);
   const service = await findServiceSettings({ ...context.env, ...flagVariables });
-  if (service) context.exportSettings(service.env);
-  const given = { ...context, env: { ...service?.env, ...context.env } };
+  const inherited = service && (inheritsSinks(context.args) ? service.env : omitSinks(service.env));
+  if (inherited) context.exportSettings(inherited);
+  const given = { ...context, env: { ...inherited, ...context.env } };
   if (createEnvironmentReader(given.env).read('MARK_STDERR'))
     given.note = (text) => context.print(markLines(text));
   const nameFlags = createFlagNamer(flagVariables);

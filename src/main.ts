@@ -56,8 +56,15 @@ else if (process.argv.includes('restore')) {
 }
 if (nodeState !== undefined && process.env['ETCD_UPKEEP_NODE_LOADED'] === undefined) {
   const { loadNodeEnvironment } = await import('./node/environment.ts');
+  const { inheritsSinks } = await import('./cli.ts');
   try {
-    const { env, args, cwd, notes } = await loadNodeEnvironment(nodeState, process.argv.slice(2));
+    const given = process.argv.slice(2);
+    const { env, args, cwd, notes } = await loadNodeEnvironment(
+      nodeState,
+      given,
+      '/host',
+      inheritsSinks(given),
+    );
     await say(notes.join('\n'));
     process.chdir(cwd);
     restart(args, { ...env, ETCD_UPKEEP_NODE_LOADED: 'true' });

@@ -26,9 +26,10 @@ access to the store, and ignores CLUSTER_NAME. A backup is not fresh if it is
 overdue or dated in the future, or if its manifest does not match the listing.
 Only verify reads a snapshot. QUOTA and FULL IN are from the newest backup.
 The result goes to METRICS_PUSHGATEWAY_URL, METRICS_TEXTFILE and HEARTBEAT_URL,
-if they are set. By default, NOTIFY_WEBHOOK_URL receives only problems.
+if they are set. By default, NOTIFY_WEBHOOK_URL receives only problems. These
+four are never taken from the settings of a service or a Helm release.
 
-Example: etcd-upkeep fleet --max-age 26h --expect prod,staging`,
+Example: etcd-upkeep fleet --expect prod,staging`,
   options: {
     'max-age': { type: 'string', value: 'TIME', help: "the age limit, instead of each cluster's own" },
     expect: { ...REPEATABLE, value: 'A,B', help: 'fail if one of these clusters has no backup' },

@@ -8,6 +8,7 @@ import { getSecrecy, isKnown } from '../config/variables.ts';
 import { AGE_KEY, findNodeStore, NODE_STORE } from '../repository/node-directory.ts';
 import { STORE_UNMOUNTED } from '../repository/unmounted.ts';
 import { escapeControls } from '../util/format.ts';
+import { omitSinks } from './service-settings.ts';
 import {
   parseVariables,
   readReleaseSettings,
@@ -66,7 +67,8 @@ const CREDENTIALS = ['', 'BACKUP_COPY_'].flatMap((prefix) =>
 export async function loadNodeEnvironment(
   state: string,
   args: readonly string[],
-  root = '/host',
+  root: string,
+  inheritsSinks = false,
 ): Promise<NodeEnvironment> {
   const readState = (name: string): string => readFileSync(join(state, name), 'utf8');
   const toContainerPath = (path: string): string => path.replace(IMAGE_DIRECTORY, `$1${root}`);
@@ -105,7 +107,10 @@ export async function loadNodeEnvironment(
       existsOnNode(KUBEADM_DATA_DIR) && { ETCD_DEFAULT_DATA_DIR: KUBEADM_DATA_DIR }),
     ...(existsOnNode(AGE_KEY) && { BACKUP_AGE_IDENTITY_FILE: AGE_KEY }),
   };
-  const combined = overrideVariables({ ...defaults, ...inherited }, own);
+  const combined = overrideVariables(
+    { ...defaults, ...(inheritsSinks ? inherited : omitSinks(inherited)) },
+    own,
+  );
   // It is the directory of the release's store, which messages must not name for another store.
   if (chosen['BACKUP_STORE']) delete combined['NODE_BACKUP_DIR'];
   const isUnmounted = !own['BACKUP_STORE'] && hasUnmountedStore(releases);

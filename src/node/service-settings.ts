@@ -42,3 +42,8 @@ export async function checkServiceSettings(read = readSettings): Promise<string[
       : `line ${line} of ${PATH} does not set ${name}: systemd ignores it. Write ${name}=VALUE, with no export or other text before it`;
   });
 }
+
+const SINK = /^((BACKUP_)?HEARTBEAT_URL|METRICS_(PUSHGATEWAY_URL|TEXTFILE)|NOTIFY_(WEBHOOK_URL|ON))$/;
+
+export const omitSinks = (settings: Readonly<Record<string, string>>): Record<string, string> =>
+  Object.fromEntries(Object.entries(settings).filter(([name]) => !SINK.test(name)));
