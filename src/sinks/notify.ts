@@ -1,4 +1,4 @@
-import type { Code } from '../codes.ts';
+import { type Code, CODES, explainCode } from '../codes.ts';
 import { type ChatService, findChatService, type SinksConfig } from '../config/sinks.ts';
 import type { Diagnostic } from '../errors.ts';
 import { escapeControls, shortenText, stringifyJson } from '../util/format.ts';
@@ -57,18 +57,27 @@ const MAX_CODES = 3;
 
 const formatCodes = (codes: readonly Code[]): string => [...new Set(codes)].slice(0, MAX_CODES).join(', ');
 
+/** Escaped, a section of the manual could not be copied. This replaces it with the command that prints its address. */
+const pointToHelp = (text: string, codes: readonly Code[]): string =>
+  text.replaceAll(/docs\/([\w-]+\.md#[\w-]+)/g, (pointer, section: string) => {
+    const code = [...codes, ...CODES].find((one) => explainCode(one).pages.includes(section));
+    return code === undefined ? pointer : `etcd-upkeep help ${code}`;
+  });
+
 /** Discord's flag for a message without link previews. */
 const SUPPRESS_EMBEDS = 4;
 
 function buildPayload(notification: Notification, service: ChatService | undefined): object {
   const { command, cluster, summary, nextStep, codes = [], report } = notification;
   const where = cluster === undefined ? '' : ` on ${toPlainText(cluster, MAX_CLUSTER)}`;
-  const plainSummary = toPlainText(summary, MAX_SUMMARY);
+  const plainSummary = toPlainText(pointToHelp(summary, codes), MAX_SUMMARY);
   const maxNextStep = MAX_NEXT_STEP + MAX_SUMMARY - plainSummary.length;
   const lines = [
     `etcd-upkeep ${command}${where}`,
     plainSummary,
-    ...(nextStep === undefined ? [] : [`Next step: ${toPlainText(nextStep, maxNextStep)}`]),
+    ...(nextStep === undefined
+      ? []
+      : [`Next step: ${toPlainText(pointToHelp(nextStep, codes), maxNextStep)}`]),
     ...(codes.length === 0 ? [] : [`Code: ${formatCodes(codes)} (etcd-upkeep help ${codes[0]})`]),
   ];
   const text = lines.join('\n');

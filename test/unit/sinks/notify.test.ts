@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
+import { globSync } from 'node:fs';
 import { mkdir, readdir, readFile, stat, symlink, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Registry } from 'prom-client';
+import { explainCode, isCode } from '../../../src/codes.ts';
 import { readConfiguration } from '../../../src/config/config.ts';
 import { readNotifySettings } from '../../../src/config/sinks.ts';
 import { planEntry } from '../../../src/guard/notifier.ts';
@@ -16,6 +18,8 @@ import { shortenText } from '../../../src/util/format.ts';
 import { createRedactor } from '../../../src/util/redact.ts';
 import { formatError, listCodes, listMessages } from '../../../src/errors.ts';
 import { writeTextfile } from '../../../src/sinks/prometheus.ts';
+import { read } from '../../support/docs/pages.ts';
+import { REPOSITORY } from '../../support/util/repository.ts';
 import { startWebhook, WEBHOOK_TOKEN } from '../../support/run/webhook.ts';
 import { startHostileServer } from './hostile-server.ts';
 import { runProgram } from '../../support/process/run-program.ts';
@@ -37,6 +41,19 @@ async function send(env: Record<string, string>, changes = {}, signal = new Abor
   assert.ok(warnings.every(({ code }) => code === 'sink-failed'));
   return listMessages(warnings);
 }
+
+test('a section of the manual becomes a command that can be copied', async () => {
+  await using hook = await startWebhook();
+  const sections = globSync('src/**/*.ts', { cwd: REPOSITORY })
+    .filter((file) => !/^src\/(restore|repository\/(open|unmounted))/.test(file)) // These send no notification.
+    .flatMap((file) => read(file).match(/(?<=docs\/)[\w-]+\.md#[\w-]+(?=.*['`][,;)]*$)/gm) ?? []);
+  assert.ok(sections.includes('stores.md#backups-that-are-gone'));
+  for (const section of new Set(sections)) {
+    await send(hook.env, { summary: `See docs/${section}.`, nextStep: undefined });
+    const [, code = ''] = /See etcd-upkeep help ([\w-]+)\.$/.exec(hook.take()[0]?.text ?? '') ?? [];
+    assert.ok(isCode(code) && explainCode(code).pages.includes(section), section);
+  }
+});
 
 test('a success is only sent with NOTIFY_ON=always, and a dry run sends nothing', async (t) => {
   await using hook = await startWebhook();
