@@ -206,16 +206,16 @@ const readerRules = [
       'false if backup.enabled is false',
     ),
   ),
+  // browse can get the key from recover.sh.
   rule(
     {
-      'drill?': nullable('object'),
+      'drill.enabled': on,
       'drill.ageIdentity.existingSecret?': emptyOrNull,
       'backup.enabled?': notOff,
       'backup.ageRecipients': someItems,
     },
     'drill.ageIdentity.existingSecret',
-    'a Secret with an identity that decrypts the backups; or set drill.enabled and browse.enabled to false',
-    { anyOf: READERS.map((reader) => matchKeys({ [reader]: matchPaths({ enabled: on }) })) },
+    'a Secret with an identity that decrypts the backups; or set drill.enabled to false',
   ),
 ];
 

@@ -15,7 +15,7 @@ USAGE='Usage: bash recover.sh [OPTIONS] COMMAND
   namespace NAMESPACE          apply the objects of a namespace
   diff-names NAMESPACE         compare the names of the most common objects
   owned NAMESPACE              list Secrets and ConfigMaps that have an owner
-  stop                         remove the API server, its key and ~/recover
+  stop                         remove the API server and ~/recover
 
 OBJECT is as for kubectl get: "configmap one two", or "configmaps -l app=web".
 
@@ -137,12 +137,11 @@ compare() {
   diff --ignore-matching-lines last-applied-configuration backup.json live.json && echo "no difference"
 }
 
-# The file "started" says what start has created, so that stop needs no options.
+# The file "started" has the namespace of the Job, so that stop needs no options.
 stop_server() {
-  local UPKEEP=$UPKEEP KEY=$KEY
-  [ ! -e started ] || read -r UPKEEP KEY <started
+  local UPKEEP=$UPKEEP
+  [ ! -e started ] || read -r UPKEEP _ <started
   upkeep delete job "$JOB" --cascade=foreground --ignore-not-found
-  [ -z "$KEY" ] || upkeep delete secret "$JOB" --ignore-not-found
   [ ! -e port-forward.pid ] || pkill -F port-forward.pid kubectl || true
 }
 
@@ -157,8 +156,33 @@ render_cronjob() {
     {{- printf "%s\n" .Data}}{{end}}{{end}}' >chart/templates/browse.yaml
   helm get values "$RELEASE" --namespace "$UPKEEP" --output yaml >values.yaml
   helm template "$RELEASE" chart --namespace "$UPKEEP" --values values.yaml --set browse.enabled=true \
-    ${KEY:+--set drill.ageIdentity.existingSecret="$JOB"} \
     --kube-version "$(kubectl version | sed -n 's/^Server Version: //p')"
+}
+
+# With KEY, makes fetch wait a minute for send_key, so that it ends if this script is gone. The key then exists only as an open
+# file in memory, until fetch ends. The volume replaces that of drill.ageIdentity. The kubectl plugin has the same script.
+await_key() {
+  [ -n "$KEY" ] || { cat; return; }
+  # shellcheck disable=SC2016 # The container's shell expands it.
+  local script='trap \"exit 143\" TERM; key=/identity/key; for _ in $(seq 300); do [ -e $key.sent ] && break; sleep 0.2; done; '\
+'[ -e $key.sent ] || { echo the age key did not arrive within a minute; exit 2; }; exec 3<$key; rm $key; '\
+'export BACKUP_AGE_IDENTITY_FILE=/proc/self/fd/3; exec etcd-upkeep \"$@\"'
+  kubectl patch --local --filename - --output json --patch '{"spec": {"template": {"spec": {
+    "volumes": [{"name": "identity", "secret": null, "emptyDir": {"medium": "Memory", "sizeLimit": "8Mi"}}],
+    "initContainers": [{"name": "fetch", "command": ["sh", "-c", "'"$script"'", "sh"],
+      "volumeMounts": [{"name": "identity", "mountPath": "/identity", "readOnly": false}]}]}}}}'
+}
+
+is_fetching() {
+  [ -n "$(upkeep get pods --selector "job-name=$JOB" --output jsonpath='{.items[*].status.initContainerStatuses[?(@.name=="fetch")].state.running}')" ]
+}
+
+# A Secret or a variable would stay in etcd's WAL, and in its backups. The input of kubectl exec is stored nowhere.
+send_key() {
+  upkeep exec --stdin "job/$JOB" --container fetch -- sh -c 'umask 077 && cat >/identity/key && : >/identity/key.sent' <"$KEY" && return
+  echo "cannot send the age key to the pod with kubectl exec. Fix the error above, or use Docker: $MANUAL#without-a-cluster"
+  stop_server
+  exit 1
 }
 
 # Prints why the Job failed. It skips the two sidecars, which kubelet kills after another container has failed.
@@ -228,11 +252,15 @@ lacks_workers() {
 
 # Usage: wait_for_server BACKUP
 wait_for_server() {
-  local obstacle last_progress=$SECONDS
+  local obstacle last_progress=$SECONDS unsent=$KEY
   until upkeep logs "job/$JOB" --container browse 2>/dev/null | grep "is ready"; do
     if upkeep wait --for=condition=Failed --timeout=1s "job/$JOB" &>/dev/null; then
       explain_failure
       exit 1
+    fi
+    if [ -n "$unsent" ] && is_fetching; then
+      send_key
+      unsent=''
     fi
     obstacle=$(explain_obstacle)
     [ -n "$obstacle" ] || last_progress=$SECONDS
@@ -264,12 +292,14 @@ find_node() {
 
 # Usage: start_server BACKUP
 start_server() {
+  if [[ -n $KEY && $(upkeep auth can-i create pods --subresource=exec 2>/dev/null) == no* ]]; then
+    refuse "missing permission in the namespace $UPKEEP. Ask an administrator to grant: create pods --subresource=exec"
+  fi
   stop_server
-  echo "$UPKEEP $KEY" >started
-  # A release with browse.enabled already has the CronJob, but that one does not mount KEY.
-  if [ -n "$KEY" ] || ! upkeep get cronjobs --output jsonpath='{.items[0]}' \
+  echo "$UPKEEP" >started
+  # A release with browse.enabled already has the CronJob.
+  if ! upkeep get cronjobs --output jsonpath='{.items[0]}' \
     --selector "app.kubernetes.io/component=browse,app.kubernetes.io/instance=$RELEASE" >browse.yaml 2>/dev/null; then
-    [ -z "$KEY" ] || upkeep create secret generic "$JOB" --from-file=identity.txt="$KEY"
     render_cronjob >browse.yaml
   fi
   if [ -z "$NODE" ] && [ -n "$(kubectl create --dry-run=client --filename browse.yaml --output jsonpath='{..volumes[?(@.name=="backups")].hostPath}')" ]; then
@@ -279,7 +309,7 @@ start_server() {
     "metadata": {.spec.jobTemplate.metadata}, "spec": {.spec.jobTemplate.spec}{"}"}' |
     kubectl set env --local --filename - --output json BACKUP="$1" ${CLUSTER:+CLUSTER_NAME="$CLUSTER"} |
     patch_json "{\"metadata\": {\"name\": \"$JOB\"}, \"spec\": {\"template\": {\"spec\": {\"nodeName\": \"$NODE\"}}}}" |
-    upkeep create --filename -
+    await_key | upkeep create --filename -
   wait_for_server "$1"
   upkeep exec "job/$JOB" --container browse -- etcd-upkeep kubeconfig --port "$PORT" >~/recover/kubeconfig
   # Not through a function, so that $! is the PID of kubectl itself.

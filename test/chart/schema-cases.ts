@@ -151,7 +151,6 @@ export const INVALID: Mistake[] = [
   [{ etcd: { tls: { enabled: false, ca: { existingConfigMap: 'a' } } } }, '/etcd/tls/enabled'],
   [{ etcd: { auth: { username: 'root' } } }, '/etcd/auth/existingSecret'],
   [{ etcd: { auth: { username: 'root:hunter2', existingSecret: 'a' } } }, '/etcd/auth/username'],
-  [{ browse: { enabled: true }, backup: { ageRecipients: [KEY] } }, '/drill/ageIdentity/existingSecret'],
   [{ drill: { kubernetes: { extraArgs: ['--anonymous-auth'] } } }, '/drill/kubernetes/extraArgs/0'],
   [{ drill: { kubernetes: { extraArgs: ['v=2'] } } }, '/drill/kubernetes/extraArgs/0'],
   [{ global: { imageRegistry: 'https://mirror.example' } }, '/global/imageRegistry'],

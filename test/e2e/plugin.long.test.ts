@@ -11,7 +11,7 @@ import { runProgram } from '../support/process/run-program.ts';
 import { openTerminal } from '../support/process/terminal.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { poll } from './api.ts';
-import { installPlugin, type Plugin, type PluginResult, readHistory } from './plugin.ts';
+import { grant, installPlugin, type Plugin, type PluginResult, readHistory } from './plugin.ts';
 import {
   completeJob,
   createJob,
@@ -69,11 +69,6 @@ function assertExit(result: PluginResult, code: number, ...names: string[]): Plu
   assert.equal(result.code, code, result.transcript);
   assertMentions(result.stderr, ...names);
   return result;
-}
-
-async function grant(name: string, verbs: string, resources: string): Promise<void> {
-  await kubectl('create', 'role', name, `--verb=${verbs}`, `--resource=${resources}`);
-  await kubectl('create', 'rolebinding', name, `--role=${name}`, '--user=operator');
 }
 
 async function listBackups(): Promise<{ name: string; held?: string }[]> {
@@ -181,14 +176,13 @@ test('helm test and the backup CronJob work, and leave the last success of the r
   assert.doesNotMatch(stdout, /etcd-upkeep-test|idle-guard/);
 });
 
-test("an encrypted backup opens with --identity or the drill's key, and no Secret stays", async () => {
+test("an encrypted backup opens with --identity or the drill's key", async () => {
   const key = await createAgeKey(node.folder, 'key, with=odd name.txt');
   const backup = { ageRecipients: [key.recipient] };
   await configure({ backup });
   assertExit(await plugin.call('run'), 0);
   assertExit(await plugin.call('verify', 'latest'), 2, '[backup-key-missing]', '--identity');
   assertExit(await plugin.call('verify', 'latest', '--identity', key.file), 0);
-  await poll('the Secret is gone', async () => !(await kubectl('get', 'secrets')).includes('verify'));
 
   await copyFile(key.file, join(node.folder, 'key'));
   await kubectl('create', 'secret', 'generic', 'key', `--from-file=own=${join(node.folder, 'key')}`);
@@ -322,15 +316,15 @@ test('--node replaces the node selection of the release, and must name a node', 
 test('the documented permissions are enough, and missing ones are named before a Job starts', async () => {
   await configure();
   assertExit(await plugin.call('list', '--as=operator'), 2, 'Forbidden', ' -n');
-  await grant('find', 'get,list', 'cronjobs');
-  await grant('start', 'create,list,delete', 'jobs');
+  await grant(node, 'find', 'get,list', 'cronjobs');
+  await grant(node, 'start', 'create,list,delete', 'jobs');
   assertExit(
     await plugin.call('run', '--as=operator'),
     2,
     '\n  list pods\n  get pods\n  get pods --subresource=log\n',
   );
-  await grant('follow', 'get,list,watch', 'pods');
-  await grant('read', 'get', 'pods/log');
+  await grant(node, 'follow', 'get,list,watch', 'pods');
+  await grant(node, 'read', 'get', 'pods/log');
   assert.match(assertExit(await plugin.call('run', '--as=operator'), 0).stdout, /backup/);
   assertExit(await plugin.call('runs', '--as=operator'), 0);
 });

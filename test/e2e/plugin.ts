@@ -70,3 +70,10 @@ export async function readHistory(node: Node) {
   const { status } = await getObject<{ status: { lastSuccessfulTime?: string } }>(node, path);
   return { jobs: await listJobs(node), lastSuccessfulTime: status.lastSuccessfulTime };
 }
+
+/** Gives the user `operator` a role in the release's namespace. */
+export async function grant(node: Node, name: string, verbs: string, resources: string): Promise<void> {
+  const create = (...args: string[]) => node.kubectl(`--namespace=${NAMESPACE}`, 'create', ...args);
+  await create('role', name, `--verb=${verbs}`, `--resource=${resources}`);
+  await create('rolebinding', name, `--role=${name}`, '--user=operator');
+}

@@ -200,7 +200,6 @@ test('the cleanup after an object recovery leaves nothing behind', async () => {
   assert.deepEqual(await listBrowseJobs(), []);
   const cronJobs = await node.kubectl('-n', NAMESPACE, 'get', 'cronjobs', '--output=name');
   assert.doesNotMatch(cronJobs, /browse|read-backup/);
-  assert.doesNotMatch(await node.kubectl('-n', NAMESPACE, 'get', 'secrets', '--output=name'), /read-backup/);
 });
 
 test('the tests have run every command of the object recovery page', () => {
