@@ -21,4 +21,4 @@ grep -rlIE --null --exclude-dir=.git --exclude-dir=.cache --exclude-dir=node_mod
 manual=https://github.com/$repository/blob/main/docs
 sed -i -E "s#(^MANUAL=|^const MANUAL = '|plugin: |Restore a cluster: )docs#\1$manual#" \
   bin/kubectl-etcd_upkeep docs/browse/recover.sh src/cli/help.ts chart/templates/NOTES.txt test/snapshots/chart/notes.snapshot
-sed -i '/# for localhost\/ only/d' docs/examples/fleet/cronjob.yaml
+sed -i '/# for localhost\/ only/d' docs/examples/fleet/cronjob.yaml docs/browse/compose.yaml

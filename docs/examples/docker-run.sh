@@ -7,7 +7,10 @@
 #
 # It mounts three files instead of their directory, which also contains the CA's private key. They belong to root.
 pki=/etc/kubernetes/pki/etcd
-exec docker run --rm --network host --read-only --cap-drop ALL --user 0 \
+# Docker would pull a missing localhost/ image from whatever listens on this node's ports 443 and 80.
+pull=missing
+for argument; do case $argument in localhost/*) pull=never ;; esac; done
+exec docker run --rm --pull "$pull" --network host --read-only --cap-drop ALL --user 0 \
   -v "$pki/ca.crt:/pki/ca.crt:ro" \
   -v "$pki/healthcheck-client.crt:/pki/client.crt:ro" \
   -v "$pki/healthcheck-client.key:/pki/client.key:ro" \

@@ -7,7 +7,7 @@ clusterName: production
 dryRun: false
 
 image:
-  repository: localhost/etcd-upkeep # with a registry: registry.example.com/etcd-upkeep
+  repository: localhost/etcd-upkeep/etcd-upkeep # with a registry: registry.example.com/etcd-upkeep
   tag: 0.6.1
 # If your registry requires a password, create this Secret and uncomment the last line:
 #   kubectl -n kube-system create secret docker-registry registry \

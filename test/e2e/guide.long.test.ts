@@ -20,7 +20,7 @@ const folder = await node.makeFolder('checkout');
 const type = await openShell(node, folder);
 
 const GUIDE = 'docs/install.md';
-const [, tag] = IMAGE.split(':');
+const [repository, tag] = IMAGE.split(':');
 
 /** Waits for a Job that the guide has created. */
 const assertCompletes = async (job: string) => assert.equal((await waitForJob(node, job)).type, 'Complete');
@@ -37,6 +37,7 @@ test('the installation guide ends with a backup that the new key decrypts', asyn
 
   const file = join(folder, 'etcd-upkeep.yaml');
   const values = (await readFile(file, 'utf8'))
+    .replace(/repository: .*/, `repository: ${repository}`)
     .replace(/tag: .*/, `tag: ${tag}`)
     .replace(/store: .*/, `store: s3://${BUCKET}/etcd?forcePathStyle=true`)
     .replace(/region: .*/, 'region: us-east-1')
@@ -72,7 +73,9 @@ test('the recipes for kind and minikube work on the test node, with its paths in
 
   for (const tool of ['kind load', 'minikube image load']) {
     const [, install = '', run = ''] = findCommands(GUIDE, tool).split('\n');
-    await type(`${install.replace('chart/presets/', '')} --set image.tag=${tag}`);
+    await type(
+      `${install.replace('chart/presets/', '')} --set image.repository=${repository},image.tag=${tag}`,
+    );
     await type('kubectl -n kube-system wait --for=delete job/first-run --timeout=2m');
     await type(run);
     await assertCompletes('first-run');

@@ -138,6 +138,7 @@ test('under another owner, everything refers to that owner, except the records o
   for (const name of MESSAGES)
     assertMentions(await read(name), 'https://github.com/Acme/upkeep/blob/main/docs');
   assert.doesNotMatch(await read('docs/examples/fleet/cronjob.yaml'), /imagePullPolicy/);
+  assert.doesNotMatch(await read('docs/browse/compose.yaml'), /pull_policy/);
   const search = ['-rE', String.raw`(\.io/etcd-upkeep|\.com/(etcd-upkeep|no\.owner))/`, ...published];
   await assert.rejects(runProgram('grep', search, { cwd: copy.path }), /failed \(1\)/);
   assert.equal(await read(recorded), await readFile(join(REPOSITORY, recorded), 'utf8'));

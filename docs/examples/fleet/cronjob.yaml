@@ -20,7 +20,7 @@ spec:
             - name: fleet
               image: localhost/etcd-upkeep/etcd-upkeep:0.6.1
               imagePullPolicy: Never # for localhost/ only: remove this line if you use a registry
-              args: [fleet, --max-age, 26h, --expect, "prod,edge"]
+              args: [fleet, --expect, "prod,edge"]
               env:
                 - { name: BACKUP_STORE, value: "s3://my-bucket/etcd" }
                 - { name: METRICS_PUSHGATEWAY_URL, value: "http://pushgateway.monitoring:9091" }
