@@ -11,7 +11,7 @@ export const RULES = {
 };
 export type Rule = keyof typeof RULES;
 
-/** The limits that docs/data-loss.md states, each with the percentage of the fixed histories that it may excuse. */
+/** The limits that docs/data-loss.md summarizes, each with the percentage of the fixed histories that it may excuse. */
 export const LIMITS = {
   outnumbered: [6.5, 'so many objects were created before the next backup that half as many existed again'],
   outgrown: [0.6, 'a wiped etcd had half of its objects again at the first backup, and no sign of the wipe'],

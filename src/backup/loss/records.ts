@@ -14,6 +14,7 @@ import { limitLosses } from './limits.ts';
 //   older backup. The node with the right backup then keeps its last one for 90 days, or raises its own alarm.
 // - An undo erases the record of a loss since the restore, so a node that had no run in between deletes its backups as usual.
 // - After a restore with other tools, an earlier alarm can end while its backup stays held.
+// - If a run is killed before it writes its record, an alarm can name an older backup. Its release can free the newer one.
 // - After two such restores and two wipes, a node can keep the last good backup without an alarm.
 
 /** A node that has not run for this long may have been replaced. The newer records repeat the losses that it has found. */
