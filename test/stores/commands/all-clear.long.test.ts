@@ -11,7 +11,7 @@ import { shiftClock } from '../../support/process/fake-clock.ts';
 import { assertCommandEnded, runCommand, runJson } from '../../support/process/run-command.ts';
 import { getJobScript } from '../../support/process/run-job.ts';
 import { plainEnv, runProgram } from '../../support/process/run-program.ts';
-import { getReport, listStoreWarnings } from '../../support/run/report.ts';
+import { getReport } from '../../support/run/report.ts';
 import { startS3 } from '../../support/stores/s3-server.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
@@ -197,7 +197,8 @@ function createNodes(name: string) {
 
 async function countLossWarnings(env: Variables): Promise<number> {
   await waitForNextSecond();
-  return listStoreWarnings(getReport(assertCommandEnded(await runCommand(['backup'], env), 0))).length;
+  const { warningCodes } = getReport(assertCommandEnded(await runCommand(['backup'], env), 0));
+  return warningCodes.filter((code) => code === 'backups-lost').length;
 }
 
 test('the backups of deleted nodes do not count, and the next run reports their loss once', async () => {
