@@ -22,7 +22,9 @@ const key = await createAgeKey(folder, 'key.txt');
 const kubectl = (...args: string[]) => node.kubectl(`--namespace=${NAMESPACE}`, ...args);
 const RECOVER = `HOME=${folder} bash docs/browse/recover.sh`;
 
-await install(node, { values: { suspend: true, backup: { ageRecipients: [key.recipient] } } });
+await install(node, {
+  values: { suspend: true, browse: { enabled: true }, backup: { ageRecipients: [key.recipient] } },
+});
 await completeJob(node, 'first');
 
 /** Lists the files with the secret key, in the WAL, the database, a new backup, and the node's other files. */
