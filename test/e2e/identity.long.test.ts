@@ -29,7 +29,7 @@ await completeJob(node, 'first');
 
 /** Lists the files with the secret key, in the WAL, the database, a new backup, and the node's other files. */
 async function findKey(): Promise<string[]> {
-  const [secret = ''] = /AGE-SECRET-KEY-\w+/.exec(await readFile(key.file, 'utf8')) ?? assert.fail();
+  const [secret = ''] = /AGE-SECRET-KEY-\S+/.exec(await readFile(key.file, 'utf8')) ?? assert.fail();
   const job = `later-${crypto.randomUUID()}`;
   await completeJob(node, job);
   const snapshot = join(await node.makeFolder(job), 'backup.db');
@@ -47,10 +47,10 @@ test('the plugin and recover.sh decrypt a backup, and leave the key neither in e
   assertMentions(await type('kubectl etcd-upkeep check --identity <(cat key.txt) -o json'), '.db.zst.age');
   assert.match(await type(`${RECOVER} start --identity key.txt`), /^kube-system +Active/m);
   // While the API server runs, its pod still has the volume.
-  const volumes = `find ${node.folder}/kubelet/pods -path "*empty-dir/identity/*" -printf "%f %s\\n"`;
+  const volumes = 'ls "$(grep -m 1 -o "[^ ]*empty-dir/identity" /proc/mounts)"';
   const left = await node.inside('sh', '-c', volumes);
   await type(`${RECOVER} stop`);
-  assert.deepEqual([await findKey(), left], [[], 'key.sent 0\n']);
+  assert.deepEqual([await findKey(), left], [[], 'key.sent\n']);
 });
 
 const verify = () => plugin.call('verify', 'latest', `--identity=${key.file}`, '--as=operator');
@@ -70,7 +70,7 @@ test('a pod whose client is killed before it sends the key ends by itself', asyn
   const killer = await node.makeFolder('killer');
   const script = `#!/bin/sh
 PATH=\${PATH#*:}
-case " $* " in *' exec '*) exec kill -KILL $PPID ;; esac
+case " $* " in *' exec --stdin '*) exec kill -KILL $PPID ;; esac
 exec kubectl "$@"
 `;
   await writeFile(join(killer, 'kubectl'), script, { mode: 0o755 });
