@@ -3,6 +3,7 @@ import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { format } from 'node:util';
+import { setFlagsFromString } from 'node:v8';
 import packageJson from '../package.json' with { type: 'json' };
 import {
   EXIT,
@@ -13,7 +14,7 @@ import {
   toDiagnostic,
   withCode,
 } from './errors.ts';
-import { collectGarbage, setGarbageFlags } from './util/node-workarounds/garbage.ts';
+import { collectGarbage, GARBAGE_FLAGS } from './util/node-workarounds/garbage.ts';
 
 // The entry point: the only file that touches the process.
 
@@ -27,7 +28,11 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
 // process. The image's entry point prevents it from the first moment on, with --disable-sigusr1.
 process.on('SIGUSR1', () => undefined);
 
-setGarbageFlags();
+// The code cache of Node's modules is valid only with V8's default flags. Any request to etcd needs these large ones.
+for (const name of ['assert', 'crypto', 'fs/promises', 'http2', 'https', 'worker_threads'])
+  process.getBuiltinModule(name);
+// Before other code is loaded, because loading would grow the young generation.
+setFlagsFromString(GARBAGE_FLAGS.join(' '));
 
 // Without a final garbage collection, `process.exit` can hang.
 process.on('exit', collectGarbage);

@@ -47,7 +47,7 @@ async function check(t: TestContext, cluster: Cluster, state: string, odd: Membe
   const status = JSON.parse((await runJob(env, { args: ['status', '-o', 'json'] })).stdout);
   const [source, names] = [report.backup?.member.name ?? '', odd.map(({ name }) => name).toSorted()];
   t.diagnostic(
-    `${state}: exit ${report.exitCode}, source ${source}, named [${listAdvised(report)}], odd [${names}]`,
+    `${state}: exit ${report.exitCode}, source ${source}, named [${listAdvised(report).join()}], odd [${names.join()}]`,
   );
   return () => {
     assert.ok(report.problemCodes.includes('members-differ'), state);

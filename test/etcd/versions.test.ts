@@ -47,14 +47,14 @@ test('members of 3.5 and 3.6, an upgrade in progress: backed up and compacted, n
   assert.ok((await restored.member(0).status()).revision >= backup.manifest.revision);
 });
 
-for (const [name, version] of [
-  ['3.5 and 3.6', ['3.5', '3.6', '3.5']],
-  ['3.6 and 3.7', ['3.7', '3.6', '3.7']],
-  ['3.6 with an enabled downgrade', '3.6'],
+for (const [name, version, newest] of [
+  ['3.5 and 3.6', ['3.5', '3.6', '3.5'], '3.6'],
+  ['3.6 and 3.7', ['3.7', '3.6', '3.7'], '3.7'],
+  ['3.6 with an enabled downgrade', ['3.6', '3.6', '3.6'], undefined],
 ] as const)
   test(`the guard ends NOSPACE on members of ${name}, and they keep the same data`, async () => {
-    await using cluster = await startCluster({ size: 3, version, quotaBytes: 16 * MIB });
-    if (version === '3.6') await cluster.etcdctl('downgrade', 'enable', '3.5');
+    await using cluster = await startCluster({ size: 3, version: [...version], quotaBytes: 16 * MIB });
+    if (newest === undefined) await cluster.etcdctl('downgrade', 'enable', '3.5');
     await fillWithHistory(cluster);
     const env = { ...cluster.env, BACKUP_STORE: `${cluster.folder}/store` };
     const report = getReport(assertCommandEnded(await runJob(env, { args: ['guard'] }), 0));
@@ -62,8 +62,7 @@ for (const [name, version] of [
     await cluster.etcdctl('put', 'a', 'b');
 
     // The upgrade continues.
-    if (version !== '3.6')
-      for (const member of cluster.members) await cluster.restart(member, version.toSorted()[2]);
+    if (newest) for (const member of cluster.members) await cluster.restart(member, newest);
     assert.equal(assertRunEnded(await runJob(env), 0, 'nothing-needed').compared?.members, 3);
   });
 

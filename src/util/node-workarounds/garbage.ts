@@ -8,15 +8,6 @@ import { runInNewContext } from 'node:vm';
  */
 export const GARBAGE_FLAGS = ['--semi-space-growth-factor=1', '--no-incremental-marking'];
 
-/** The large built-in modules that any request to etcd needs. Their code cache is valid only with V8's default flags. */
-const BUILTINS = ['assert', 'crypto', 'fs/promises', 'http2', 'https', 'worker_threads'];
-
-/** Call it before other code is loaded, because loading would grow the young generation. */
-export function setGarbageFlags(): void {
-  for (const name of BUILTINS) process.getBuiltinModule(name);
-  setFlagsFromString(GARBAGE_FLAGS.join(' '));
-}
-
 let collect: unknown;
 
 /**
