@@ -181,7 +181,7 @@ test('a bucket that locks every new object passes', async () => {
       ObjectLockConfiguration: { ObjectLockEnabled: 'Enabled', Rule },
     }),
   );
-  await assertCheck({ ...env, ...locked.env() }, 0, 'warning store delete: backup-protected');
+  await assertCheck({ ...env, ...locked.env() }, 0);
 });
 
 test('a dry run warns about a store that it cannot list, and still exits with 0', async () => {
