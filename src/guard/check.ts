@@ -7,9 +7,9 @@ import type { Logger } from '../log.ts';
 import type { FullestMember } from '../run/plan/quota.ts';
 import type { Report } from '../run/report.ts';
 import { toResourcePath } from '../util/etcd-keys.ts';
-import { probeCurrentCluster } from './current-cluster.ts';
-import { computeUsage, decideOnProbe, type ProbeDecision, toRescueConfig } from './decide.ts';
-import type { WarningFigures } from './metrics.ts';
+import { probeCurrentCluster } from './observe/current-cluster.ts';
+import { computeUsage, decideOnProbe, type ProbeDecision, toRescueConfig } from './decide/rescue.ts';
+import type { WarningFigures } from './notify/metrics.ts';
 import {
   createNotice,
   type Notice,
@@ -17,8 +17,8 @@ import {
   toRescueNotice,
   toStillFullNotice,
   toWarningNotice,
-} from './notices.ts';
-import { type ClusterProbe, findEmptyPrefixes, lacksKey } from './probe.ts';
+} from './notify/notices.ts';
+import { type ClusterProbe, findEmptyPrefixes, lacksKey } from './observe/probe.ts';
 
 /** A configuration without problems. */
 type Ready = Extract<Configuration, { ok: true }>;
@@ -172,7 +172,7 @@ async function actNearQuota(
 ): Promise<CheckResult> {
   const { config } = configuration;
   const { context, log, logFinding } = options;
-  const { assessRescue } = await import('./assess.ts');
+  const { assessRescue } = await import('./observe/assess.ts');
   const seen = { fullest, grownUsage: options.findGrownUsage(fullest.usage) };
   const { kind, reason, reassessUsage, ...found } = await assessRescue(config, seen, log, context.signal);
   if (kind === 'run' || kind === 'compact') {

@@ -4,12 +4,12 @@ import { type Diagnostic, formatError, isBug, toExitCode } from '../errors.ts';
 import { createLog, type Logger, logWarning } from '../log.ts';
 import { HOUR_MS, pause } from '../util/async.ts';
 import { collectGarbage } from '../util/node-workarounds/garbage.ts';
-import { Backoff, isRun } from './backoff.ts';
+import { Backoff, isRun } from './decide/backoff.ts';
 import { checkAndAct, type LogFinding } from './check.ts';
-import { type CheckFigures, sendCheck } from './metrics.ts';
-import { type Notice, toErrorNotice } from './notices.ts';
-import type { GuardNotifier } from './notifier.ts';
-import { computeTimeLeft, Stay } from './stay.ts';
+import { type CheckFigures, sendCheck } from './notify/metrics.ts';
+import { type Notice, toErrorNotice } from './notify/notices.ts';
+import type { GuardNotifier } from './notify/notifier.ts';
+import { computeTimeLeft, Stay } from './decide/stay.ts';
 
 /** How often the log says the same again, which shows that the process is still checking. */
 const REPEAT_LOG_MS = HOUR_MS;
@@ -128,7 +128,7 @@ function createCheck(log: Logger, { isLoop, stay, job }: Mode) {
       if ((isNew || figures.warning) && !signal.aborted)
         for (const warning of await sendCheck(figures, cluster, sinks, signal)) logWarning(log, warning);
       if (notice !== undefined && sinks.webhook !== undefined) {
-        notifier ??= new (await import('./notifier.ts')).GuardNotifier(log, { isLoop });
+        notifier ??= new (await import('./notify/notifier.ts')).GuardNotifier(log, { isLoop });
         await notifier.send(notice, configuration, cluster, context);
       }
     }

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { pushDrill } from '../../src/drill/sinks.ts';
-import { sendCheck } from '../../src/guard/metrics.ts';
+import { sendCheck } from '../../src/guard/notify/metrics.ts';
 import { CHART, type Manifest, render } from '../support/kubernetes/chart.ts';
 import { buildDrillReport } from '../support/backups/drill-report.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';

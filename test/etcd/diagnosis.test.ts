@@ -5,7 +5,7 @@ import { loadConfig } from '../../src/config/config.ts';
 import { AdminClient } from '../../src/etcd/admin.ts';
 import { Connection } from '../../src/etcd/client/connection.ts';
 import { countKeys } from '../../src/etcd/client/keys.ts';
-import { probeCluster } from '../../src/guard/probe.ts';
+import { probeCluster } from '../../src/guard/observe/probe.ts';
 import { type Cluster, startCluster } from '../support/etcd/cluster.ts';
 import { runJson } from '../support/process/run-command.ts';
 import { runJob } from '../support/process/run-job.ts';

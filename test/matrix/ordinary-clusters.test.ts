@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { examineMember } from '../../src/guard/examine.ts';
+import { examineMember } from '../../src/guard/observe/examine.ts';
 import { CLUSTERS } from '../support/ordinary/clusters.ts';
 import { connectToModel } from '../support/ordinary/connection.ts';
 import { FILL_EVENTS, judge, playFill } from '../support/ordinary/events.ts';

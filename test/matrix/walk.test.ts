@@ -5,7 +5,7 @@ import { createPageReader, type ReadPage, toRange } from '../../src/etcd/client/
 import { findLargestNamespace } from '../../src/etcd/client/objects.ts';
 import { countGroups, createLister, listPages } from '../../src/etcd/client/walk.ts';
 import { EtcdError } from '../../src/etcd/errors.ts';
-import { examineMember } from '../../src/guard/examine.ts';
+import { examineMember } from '../../src/guard/observe/examine.ts';
 import { connectToModel } from '../support/ordinary/connection.ts';
 import { toGuardFacts } from '../support/ordinary/facts.ts';
 import { createFlood } from '../support/ordinary/floods.ts';

@@ -8,7 +8,7 @@ import { readNotifySettings } from '../../src/config/sinks.ts';
 import { parseAzureStore } from '../../src/config/stores/azure-store.ts';
 import { parseGcsStore } from '../../src/config/stores/gcs-store.ts';
 import { discover } from '../../src/etcd/cluster/discover.ts';
-import { probeCluster } from '../../src/guard/probe.ts';
+import { probeCluster } from '../../src/guard/observe/probe.ts';
 import { sendHeartbeat } from '../../src/sinks/heartbeat.ts';
 import { sendMetrics } from '../../src/sinks/metrics.ts';
 import { notify } from '../../src/sinks/notify.ts';

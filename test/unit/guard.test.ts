@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
-import { findUsualCause } from '../../src/guard/top-resource.ts';
+import { findUsualCause } from '../../src/guard/estimate/top-resource.ts';
 import type { Environment } from '../../src/config/environment.ts';
 import type { ClusterStatus, Quota } from '../../src/etcd/types.ts';
-import { decideRescue, decideOnProbe, toRescueConfig } from '../../src/guard/decide.ts';
-import { estimateSpace, type PastBackup } from '../../src/guard/estimate.ts';
-import { Backoff } from '../../src/guard/backoff.ts';
+import { decideRescue, decideOnProbe, toRescueConfig } from '../../src/guard/decide/rescue.ts';
+import { estimateSpace, type PastBackup } from '../../src/guard/estimate/space.ts';
+import { Backoff } from '../../src/guard/decide/backoff.ts';
 import { findFullestMember } from '../../src/run/plan/quota.ts';
 import { decideDefragmentation } from '../../src/run/plan/defragment.ts';
 import { findProblems } from '../../src/run/plan/health.ts';
 import { formatBackupName } from '../../src/backup/catalog.ts';
-import { readLastRescue } from '../../src/guard/assess.ts';
+import { readLastRescue } from '../../src/guard/observe/assess.ts';
 import {
   fakeLaggingMember,
   fakeCluster,

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { describeLoss, toFacts } from '../../src/backup/loss/compare.ts';
 import { truncateUsage } from '../../src/backup/manifest.ts';
 import { EtcdError } from '../../src/etcd/errors.ts';
-import { examineMember } from '../../src/guard/examine.ts';
+import { examineMember } from '../../src/guard/observe/examine.ts';
 import { buildManifest } from '../support/backups/sample-manifest.ts';
 import { CLUSTERS } from '../support/ordinary/clusters.ts';
 import { connectToModel } from '../support/ordinary/connection.ts';

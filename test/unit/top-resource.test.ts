@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { estimateSpace, type GroupSample } from '../../src/guard/estimate.ts';
-import { findTopResource } from '../../src/guard/top-resource.ts';
+import { estimateSpace, type GroupSample } from '../../src/guard/estimate/space.ts';
+import { findTopResource } from '../../src/guard/estimate/top-resource.ts';
 import { MIB } from '../support/util/units.ts';
 
 const COUNTS = new Map([

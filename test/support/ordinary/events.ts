@@ -1,4 +1,4 @@
-import { adviseOnWriter } from '../../../src/guard/cause.ts';
+import { adviseOnWriter } from '../../../src/guard/estimate/cause.ts';
 import { toResourcePath } from '../../../src/util/etcd-keys.ts';
 import type { Objects, OrdinaryCluster } from './clusters.ts';
 import { Model } from './model.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { loadConfig } from '../../../src/config/config.ts';
 import { keepDialing } from '../../../src/etcd/cluster/first-contact.ts';
-import { toRescueConfig } from '../../../src/guard/decide.ts';
+import { toRescueConfig } from '../../../src/guard/decide/rescue.ts';
 
 const loadWithTimeout = (timeout: string) =>
   loadConfig({

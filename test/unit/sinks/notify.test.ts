@@ -7,7 +7,7 @@ import { Registry } from 'prom-client';
 import { explainCode, isCode } from '../../../src/codes.ts';
 import { readConfiguration } from '../../../src/config/config.ts';
 import { readNotifySettings } from '../../../src/config/sinks.ts';
-import { planEntry } from '../../../src/guard/notifier.ts';
+import { planEntry } from '../../../src/guard/notify/notifier.ts';
 import { toNotification } from '../../../src/run/notification.ts';
 import { buildReport } from '../../../src/run/report.ts';
 import { createRunState } from '../../../src/run/state.ts';

@@ -1,11 +1,11 @@
-import { OTHER, OTHER_KEYS } from '../bolt/usage/usage.ts';
-import type { Connection } from '../etcd/client/connection.ts';
-import type { KeyReader } from '../etcd/client/key-reader.ts';
-import { type AgedKey, getPrefixEnd, toRange } from '../etcd/client/keys.ts';
-import { listPages } from '../etcd/client/walk.ts';
-import { ignoreEtcdError } from '../etcd/errors.ts';
-import { sampleWrites, WATCH_MS } from '../etcd/recent-writes.ts';
-import { toResourcePath } from '../util/etcd-keys.ts';
+import { OTHER, OTHER_KEYS } from '../../bolt/usage/usage.ts';
+import type { Connection } from '../../etcd/client/connection.ts';
+import type { KeyReader } from '../../etcd/client/key-reader.ts';
+import { type AgedKey, getPrefixEnd, toRange } from '../../etcd/client/keys.ts';
+import { listPages } from '../../etcd/client/walk.ts';
+import { ignoreEtcdError } from '../../etcd/errors.ts';
+import { sampleWrites, WATCH_MS } from '../../etcd/recent-writes.ts';
+import { toResourcePath } from '../../util/etcd-keys.ts';
 import type { Census } from './census.ts';
 import {
   findFigures,
@@ -15,7 +15,7 @@ import {
   type Revisions,
   type Sample,
   type SampledHistory,
-} from './estimate.ts';
+} from '../estimate/space.ts';
 
 // Measures what the last backup cannot show: the size of new keys, and whose history the database has. etcd reports no sizes
 // by key, but a key's version at two revisions shows how often it was written in between.

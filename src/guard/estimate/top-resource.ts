@@ -1,7 +1,7 @@
-import { isMostlyLeases, LEASES_ADVICE, OTHER, OTHER_KEYS } from '../bolt/usage/usage.ts';
-import { formatBytes, formatDuration } from '../util/format.ts';
-import type { Census } from './census.ts';
-import { findFigures, type PastBackup, type Sample, type Space } from './estimate.ts';
+import { isMostlyLeases, LEASES_ADVICE, OTHER, OTHER_KEYS } from '../../bolt/usage/usage.ts';
+import { formatBytes, formatDuration } from '../../util/format.ts';
+import type { Census } from '../observe/census.ts';
+import { findFigures, type PastBackup, type Sample, type Space } from './space.ts';
 import type { Growth } from './growth.ts';
 
 /** What fills a database, for the warning and the metrics. What is not known is left out. */

@@ -1,20 +1,20 @@
-import { isComplete, readCatalog } from '../backup/catalog.ts';
-import type { Manifest } from '../backup/manifest.ts';
-import { validateNewestFirst } from '../backup/validate.ts';
-import type { Config } from '../config/config.ts';
-import { Failure, formatError } from '../errors.ts';
-import { discover } from '../etcd/cluster/discover.ts';
-import { inspect } from '../etcd/cluster/inspect.ts';
-import { formatMember } from '../etcd/types.ts';
-import type { Log } from '../log.ts';
-import { findFullestMember, formatQuotaUsage, type FullestMember } from '../run/plan/quota.ts';
-import { addTimeline } from '../run/timeline.ts';
-import { openStore } from '../storage/open.ts';
-import { explainBelowThreshold, hasPassedDefragUsage, type RescueDecision } from './decide.ts';
-import type { PastBackup } from './estimate.ts';
+import { isComplete, readCatalog } from '../../backup/catalog.ts';
+import type { Manifest } from '../../backup/manifest.ts';
+import { validateNewestFirst } from '../../backup/validate.ts';
+import type { Config } from '../../config/config.ts';
+import { Failure, formatError } from '../../errors.ts';
+import { discover } from '../../etcd/cluster/discover.ts';
+import { inspect } from '../../etcd/cluster/inspect.ts';
+import { formatMember } from '../../etcd/types.ts';
+import type { Log } from '../../log.ts';
+import { findFullestMember, formatQuotaUsage, type FullestMember } from '../../run/plan/quota.ts';
+import { addTimeline } from '../../run/timeline.ts';
+import { openStore } from '../../storage/open.ts';
+import { explainBelowThreshold, hasPassedDefragUsage, type RescueDecision } from '../decide/rescue.ts';
+import type { PastBackup } from '../estimate/space.ts';
 import { examineMember } from './examine.ts';
-import type { WarningFigures } from './metrics.ts';
-import type { SteadyFacts } from './steady.ts';
+import type { WarningFigures } from '../notify/metrics.ts';
+import type { SteadyFacts } from '../decide/steady.ts';
 
 /** The timeout for the store: a run that follows reports what is wrong with it. */
 const STORE_TIMEOUT_MS = 30_000;

@@ -1,11 +1,11 @@
-import { MAX_LISTED_CHILDREN } from '../bolt/usage/prefixes.ts';
-import { OTHER, OTHER_KEYS } from '../bolt/usage/usage.ts';
-import type { KeyReader } from '../etcd/client/key-reader.ts';
-import { toRange } from '../etcd/client/keys.ts';
-import { countObjects, findLargestNamespace } from '../etcd/client/objects.ts';
-import { countGroups } from '../etcd/client/walk.ts';
-import { findPrefixEnds, MAX_PREFIX_DEPTH } from '../util/etcd-keys.ts';
-import type { PastBackup } from './estimate.ts';
+import { MAX_LISTED_CHILDREN } from '../../bolt/usage/prefixes.ts';
+import { OTHER, OTHER_KEYS } from '../../bolt/usage/usage.ts';
+import type { KeyReader } from '../../etcd/client/key-reader.ts';
+import { toRange } from '../../etcd/client/keys.ts';
+import { countObjects, findLargestNamespace } from '../../etcd/client/objects.ts';
+import { countGroups } from '../../etcd/client/walk.ts';
+import { findPrefixEnds, MAX_PREFIX_DEPTH } from '../../util/etcd-keys.ts';
+import type { PastBackup } from '../estimate/space.ts';
 
 /** Where a member's keys are. The sample and the warning share it, so each search runs at most once. */
 export interface Census extends KeyCounts {

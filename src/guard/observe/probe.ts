@@ -1,11 +1,11 @@
-import { type Diagnostic, Failure } from '../errors.ts';
-import { LOCK_KEY } from '../util/etcd-keys.ts';
-import { mapConcurrently } from '../util/async.ts';
-import type { EtcdSettings } from '../etcd/client/connection.ts';
-import { ASSUMED_QUOTA, listMemberAlarms, type MemberTarget, readQuota } from '../etcd/client/status.ts';
-import { classifyAddresses, findIpv6Fallback } from '../etcd/cluster/addresses.ts';
-import { isUnanswered, keepDialing } from '../etcd/cluster/first-contact.ts';
-import { searchEndpoints } from '../etcd/cluster/member-search.ts';
+import { type Diagnostic, Failure } from '../../errors.ts';
+import { LOCK_KEY } from '../../util/etcd-keys.ts';
+import { mapConcurrently } from '../../util/async.ts';
+import type { EtcdSettings } from '../../etcd/client/connection.ts';
+import { ASSUMED_QUOTA, listMemberAlarms, type MemberTarget, readQuota } from '../../etcd/client/status.ts';
+import { classifyAddresses, findIpv6Fallback } from '../../etcd/cluster/addresses.ts';
+import { isUnanswered, keepDialing } from '../../etcd/cluster/first-contact.ts';
+import { searchEndpoints } from '../../etcd/cluster/member-search.ts';
 import {
   accessDeniedError,
   AUTH_DISABLED_WARNING,
@@ -14,13 +14,13 @@ import {
   ignoreEtcdError,
   noEndpointError,
   toEtcdError,
-} from '../etcd/errors.ts';
-import { detectKine, kineError } from '../etcd/kine.ts';
-import { listPauseWarnings, RESTORE_RANGE } from '../etcd/restore-keys.ts';
-import { explainUnsupportedVersion } from '../etcd/versions.ts';
-import type { Alarm, ListedMember, Member, MemberStatus, Quota } from '../etcd/types.ts';
-import { encodeMessage } from '../etcd/grpc/message.ts';
-import { GrpcSession } from '../etcd/grpc/session.ts';
+} from '../../etcd/errors.ts';
+import { detectKine, kineError } from '../../etcd/kine.ts';
+import { listPauseWarnings, RESTORE_RANGE } from '../../etcd/restore-keys.ts';
+import { explainUnsupportedVersion } from '../../etcd/versions.ts';
+import type { Alarm, ListedMember, Member, MemberStatus, Quota } from '../../etcd/types.ts';
+import { encodeMessage } from '../../etcd/grpc/message.ts';
+import { GrpcSession } from '../../etcd/grpc/session.ts';
 
 /** The state of a cluster from which `guard` decides whether a run is needed. */
 export interface ClusterProbe {
@@ -187,7 +187,7 @@ async function probeFirstEndpoint(
 
   // A run's client waits for a late network. It also reports a rejected client certificate: etcd rejects that after
   // the TLS handshake, and a probe, which writes at once, can see only the broken connection.
-  const { discover } = await import('../etcd/cluster/discover.ts');
+  const { discover } = await import('../../etcd/cluster/discover.ts');
   (await discover(settings, signal)).close();
   return probeFirstEndpoint(settings, quotaBytes, signal, true);
 }

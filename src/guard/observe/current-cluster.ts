@@ -1,5 +1,5 @@
-import { type Diagnostic, Failure, isFailure } from '../errors.ts';
-import type { EtcdSettings } from '../etcd/client/connection.ts';
+import { type Diagnostic, Failure, isFailure } from '../../errors.ts';
+import type { EtcdSettings } from '../../etcd/client/connection.ts';
 import { type ClusterProbe, probeCluster } from './probe.ts';
 
 /**
@@ -32,7 +32,7 @@ async function findRestoredCluster(
   settings: EtcdSettings,
   signal: AbortSignal,
 ): Promise<{ endpoints: string[]; unjoined: Diagnostic[] } | undefined> {
-  const { discover } = await import('../etcd/cluster/discover.ts');
+  const { discover } = await import('../../etcd/cluster/discover.ts');
   try {
     using client = await discover(settings, signal);
     const unjoined = client.warnings.filter(({ code }) => code === 'restore-not-joined');

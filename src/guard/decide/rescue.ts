@@ -1,12 +1,12 @@
-import type { Config } from '../config/config.ts';
-import { type Diagnostic, listMessages } from '../errors.ts';
-import { listFullMembers } from '../etcd/alarms.ts';
-import { type ClusterStatus, getVoters } from '../etcd/types.ts';
-import type { Policy } from '../run/plan/decision.ts';
-import { decideDefragmentation, decideMembers, explainUpgrade } from '../run/plan/defragment.ts';
-import { formatMemberById } from '../run/plan/health.ts';
-import { findFullestMember, formatQuotaUsage, type FullestMember, getQuota } from '../run/plan/quota.ts';
-import { formatDuration, formatMebibytes, formatPercent } from '../util/format.ts';
+import type { Config } from '../../config/config.ts';
+import { type Diagnostic, listMessages } from '../../errors.ts';
+import { listFullMembers } from '../../etcd/alarms.ts';
+import { type ClusterStatus, getVoters } from '../../etcd/types.ts';
+import type { Policy } from '../../run/plan/decision.ts';
+import { decideDefragmentation, decideMembers, explainUpgrade } from '../../run/plan/defragment.ts';
+import { formatMemberById } from '../../run/plan/health.ts';
+import { findFullestMember, formatQuotaUsage, type FullestMember, getQuota } from '../../run/plan/quota.ts';
+import { formatDuration, formatMebibytes, formatPercent } from '../../util/format.ts';
 import { decideOnSteadyFile, type SteadyFacts } from './steady.ts';
 
 // Decides whether `guard` starts a run. The first decision rests on the probe alone, the second one also on the store.

@@ -1,16 +1,16 @@
 import { createHash } from 'node:crypto';
 import { tmpdir } from 'node:os';
-import type { CommandContext } from '../cli/output.ts';
-import type { Configuration } from '../config/config.ts';
-import { createEnvironmentReader, type Environment } from '../config/environment.ts';
-import { readStore } from '../config/settings.ts';
-import type { StoreConfig } from '../config/stores/store.ts';
-import { formatError, isBug } from '../errors.ts';
-import { type Log, logWarning } from '../log.ts';
-import { notify, NOTIFY_TIMEOUT_MS } from '../sinks/notify.ts';
-import { openStore } from '../storage/open.ts';
-import { isStoreError } from '../storage/store.ts';
-import { DAY_MS, HOUR_MS, MINUTE_MS } from '../util/async.ts';
+import type { CommandContext } from '../../cli/output.ts';
+import type { Configuration } from '../../config/config.ts';
+import { createEnvironmentReader, type Environment } from '../../config/environment.ts';
+import { readStore } from '../../config/settings.ts';
+import type { StoreConfig } from '../../config/stores/store.ts';
+import { formatError, isBug } from '../../errors.ts';
+import { type Log, logWarning } from '../../log.ts';
+import { notify, NOTIFY_TIMEOUT_MS } from '../../sinks/notify.ts';
+import { openStore } from '../../storage/open.ts';
+import { isStoreError } from '../../storage/store.ts';
+import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../util/async.ts';
 import type { Notice } from './notices.ts';
 
 /** A check that has no ledger at all sends only in these first minutes of an hour: the chart's schedule has one check in them. */
@@ -164,8 +164,8 @@ async function openFiles(config: StoreConfig, directory: string, signal: AbortSi
 
 /** Roles, because etcd refuses keys at NOSPACE. */
 async function openRoles({ config }: Configuration & { ok: true }, signal: AbortSignal): Promise<Ledger> {
-  const { discover } = await import('../etcd/cluster/discover.ts');
-  const { Roles } = await import('../etcd/lock/role-lock.ts');
+  const { discover } = await import('../../etcd/cluster/discover.ts');
+  const { Roles } = await import('../../etcd/lock/role-lock.ts');
   const client = await discover(config.etcd, signal);
   const roles = new Roles(client, { isCleanUp: true });
   return {

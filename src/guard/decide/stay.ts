@@ -1,7 +1,7 @@
-import { EXIT } from '../errors.ts';
-import { MINUTE_MS } from '../util/async.ts';
+import { EXIT } from '../../errors.ts';
+import { MINUTE_MS } from '../../util/async.ts';
 import { isRun } from './backoff.ts';
-import type { CheckResult, ProbeFacts } from './check.ts';
+import type { CheckResult, ProbeFacts } from '../check.ts';
 
 /** About how long a successor can need to start. */
 const HANDOVER_MS = MINUTE_MS;

@@ -1,9 +1,9 @@
-import { type ClusterStatus, RAISE_QUOTA } from '../etcd/types.ts';
-import { isKubeApiserverCompacting } from '../run/plan/compact.ts';
-import type { Policy } from '../run/plan/decision.ts';
-import { formatQuotaUsage, formatUsageCommand, type FullestMember } from '../run/plan/quota.ts';
-import { DAY_MS } from '../util/async.ts';
-import { formatMebibytes } from '../util/format.ts';
+import { type ClusterStatus, RAISE_QUOTA } from '../../etcd/types.ts';
+import { isKubeApiserverCompacting } from '../../run/plan/compact.ts';
+import type { Policy } from '../../run/plan/decision.ts';
+import { formatQuotaUsage, formatUsageCommand, type FullestMember } from '../../run/plan/quota.ts';
+import { DAY_MS } from '../../util/async.ts';
+import { formatMebibytes } from '../../util/format.ts';
 
 // The 24-hour rule. kube-apiserver's compaction frees pages every five minutes, and new writes reuse them. So a defragmented file
 // soon has its old size again, and another pause on the same day must free much more than those pages. The rule withholds only

@@ -1,9 +1,9 @@
-import { listGroups, type UsageSummary } from '../bolt/usage/usage.ts';
-import type { ClusterStatus } from '../etcd/types.ts';
-import { isKubeApiserverCompacting } from '../run/plan/compact.ts';
-import type { FullestMember } from '../run/plan/quota.ts';
-import type { Census } from './census.ts';
-import { getMeanBytes, type PastBackup, type Space } from './estimate.ts';
+import { listGroups, type UsageSummary } from '../../bolt/usage/usage.ts';
+import type { ClusterStatus } from '../../etcd/types.ts';
+import { isKubeApiserverCompacting } from '../../run/plan/compact.ts';
+import type { FullestMember } from '../../run/plan/quota.ts';
+import type { Census } from '../observe/census.ts';
+import { getMeanBytes, type PastBackup, type Space } from './space.ts';
 
 /** How a database has grown since the last backup. What is not known is left out. */
 export interface Growth {

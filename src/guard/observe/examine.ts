@@ -1,21 +1,21 @@
-import { listGroups } from '../bolt/usage/usage.ts';
-import type { Config } from '../config/config.ts';
-import type { Connection } from '../etcd/client/connection.ts';
-import { KeyReader } from '../etcd/client/key-reader.ts';
-import { getPrefixEnd } from '../etcd/client/keys.ts';
-import type { ClusterStatus } from '../etcd/types.ts';
-import { explainDisabledDefrag, listSettingAdvice } from '../run/plan/advice.ts';
-import { createPlan, type Plan } from '../run/plan/plan.ts';
-import { OWN_PREFIX } from '../util/etcd-keys.ts';
-import { type Cause, findCause } from './cause.ts';
+import { listGroups } from '../../bolt/usage/usage.ts';
+import type { Config } from '../../config/config.ts';
+import type { Connection } from '../../etcd/client/connection.ts';
+import { KeyReader } from '../../etcd/client/key-reader.ts';
+import { getPrefixEnd } from '../../etcd/client/keys.ts';
+import type { ClusterStatus } from '../../etcd/types.ts';
+import { explainDisabledDefrag, listSettingAdvice } from '../../run/plan/advice.ts';
+import { createPlan, type Plan } from '../../run/plan/plan.ts';
+import { OWN_PREFIX } from '../../util/etcd-keys.ts';
+import { type Cause, findCause } from '../estimate/cause.ts';
 import { takeCensus } from './census.ts';
-import { decideRescue, type Estimate, type RescueDecision } from './decide.ts';
-import { estimateSpace, type PastBackup, type Revisions } from './estimate.ts';
-import { measureGrowth } from './growth.ts';
-import { estimatePackingGain, estimateRefilledBytes, isCleanedUp } from './refill.ts';
+import { decideRescue, type Estimate, type RescueDecision } from '../decide/rescue.ts';
+import { estimateSpace, type PastBackup, type Revisions } from '../estimate/space.ts';
+import { measureGrowth } from '../estimate/growth.ts';
+import { estimatePackingGain, estimateRefilledBytes, isCleanedUp } from '../estimate/refill.ts';
 import { sampleKeys } from './sample.ts';
-import type { SteadyFacts } from './steady.ts';
-import { findTopResource } from './top-resource.ts';
+import type { SteadyFacts } from '../decide/steady.ts';
+import { findTopResource } from '../estimate/top-resource.ts';
 
 interface Examination extends SteadyFacts {
   /** To the fullest member. */

@@ -1,8 +1,8 @@
-import type { Config } from '../config/config.ts';
-import { EXIT } from '../errors.ts';
-import { MINUTE_MS } from '../util/async.ts';
-import type { CheckResult } from './check.ts';
-import { hasPassedDefragUsage, URGENT_USAGE } from './decide.ts';
+import type { Config } from '../../config/config.ts';
+import { EXIT } from '../../errors.ts';
+import { MINUTE_MS } from '../../util/async.ts';
+import type { CheckResult } from '../check.ts';
+import { hasPassedDefragUsage, URGENT_USAGE } from './rescue.ts';
 import { addGrowth } from './steady.ts';
 
 /** How often in GUARD_MIN_PAUSE to open the store while a database is above GUARD_QUOTA_USAGE and no run starts. */

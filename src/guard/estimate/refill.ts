@@ -1,9 +1,9 @@
-import { predictSize } from '../backup/prediction.ts';
-import type { ClusterStatus, MemberStatus } from '../etcd/types.ts';
-import type { Policy } from '../run/plan/decision.ts';
-import { MIN_PACKING_GAIN } from '../run/plan/expected-size.ts';
-import type { Census } from './census.ts';
-import type { PastBackup, Revisions } from './estimate.ts';
+import { predictSize } from '../../backup/prediction.ts';
+import type { ClusterStatus, MemberStatus } from '../../etcd/types.ts';
+import type { Policy } from '../../run/plan/decision.ts';
+import { MIN_PACKING_GAIN } from '../../run/plan/expected-size.ts';
+import type { Census } from '../observe/census.ts';
+import type { PastBackup, Revisions } from './space.ts';
 
 // The free pages of a file do not show what a defragmentation would return: it can fill them again, or pack the other pages more
 // tightly. The guard takes no snapshot, so this file corrects its estimate by the newest backup's prediction.

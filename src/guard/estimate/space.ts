@@ -1,13 +1,13 @@
-import type { Manifest } from '../backup/manifest.ts';
+import type { Manifest } from '../../backup/manifest.ts';
 import {
   getTotalBytes,
   listGroups,
   OTHER,
   type UsageFigures,
   type UsageSummary,
-} from '../bolt/usage/usage.ts';
-import type { RewrittenKey } from '../etcd/recent-writes.ts';
-import type { MemberStatus } from '../etcd/types.ts';
+} from '../../bolt/usage/usage.ts';
+import type { RewrittenKey } from '../../etcd/recent-writes.ts';
+import type { MemberStatus } from '../../etcd/types.ts';
 
 // The one estimate of what fills a database. Both the decision to run and the warning use it.
 

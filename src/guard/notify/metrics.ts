@@ -1,8 +1,8 @@
-import type { SinksConfig } from '../config/sinks.ts';
-import type { Diagnostic } from '../errors.ts';
-import { sendMetrics, USAGE_METRICS } from '../sinks/metrics.ts';
-import type { Metric } from '../sinks/prometheus.ts';
-import type { TopResource } from './top-resource.ts';
+import type { SinksConfig } from '../../config/sinks.ts';
+import type { Diagnostic } from '../../errors.ts';
+import { sendMetrics, USAGE_METRICS } from '../../sinks/metrics.ts';
+import type { Metric } from '../../sinks/prometheus.ts';
+import type { TopResource } from '../estimate/top-resource.ts';
 
 /** What `guard` found in a nearly full database for which it started no run. */
 export interface WarningFigures extends Partial<TopResource> {

@@ -1,11 +1,11 @@
-import type { Config } from '../config/config.ts';
-import { ConfigurationError } from '../config/environment.ts';
-import { type Diagnostic, EXIT, formatError, toDiagnostic, toExitCode, withCode } from '../errors.ts';
-import { RAISE_QUOTA } from '../etcd/types.ts';
-import { formatUsageCommand, type FullestMember, THEN_DISARM } from '../run/plan/quota.ts';
-import type { Report } from '../run/report.ts';
-import type { Notification } from '../sinks/notify.ts';
-import type { RescueAssessment } from './assess.ts';
+import type { Config } from '../../config/config.ts';
+import { ConfigurationError } from '../../config/environment.ts';
+import { type Diagnostic, EXIT, formatError, toDiagnostic, toExitCode, withCode } from '../../errors.ts';
+import { RAISE_QUOTA } from '../../etcd/types.ts';
+import { formatUsageCommand, type FullestMember, THEN_DISARM } from '../../run/plan/quota.ts';
+import type { Report } from '../../run/report.ts';
+import type { Notification } from '../../sinks/notify.ts';
+import type { RescueAssessment } from '../observe/assess.ts';
 
 // What the guard posts to NOTIFY_WEBHOOK_URL, and which messages count as repeats.
 
@@ -64,7 +64,7 @@ export type RescueStart = { usage: number } | { isNewOutage: boolean };
 
 export async function toRescueNotice(report: Report, config: Config, start: RescueStart): Promise<Notice> {
   const { exitCode, steps, deleted = [], suspectedLosses = [] } = report;
-  const { hasMetNoSpace, toNotification } = await import('../run/notification.ts');
+  const { hasMetNoSpace, toNotification } = await import('../../run/notification.ts');
   const { summary, nextStep, codes = [], report: short } = toNotification(report, 'guard');
   const wasFull = 'isNewOutage' in start;
   const isDisarmed = steps.disarm.status === 'done';
