@@ -8,66 +8,32 @@ import type { FullestMember } from '../run/plan/quota.ts';
 import type { Report } from '../run/report.ts';
 import { toResourcePath } from '../util/etcd-keys.ts';
 import { probeCurrentCluster } from './observe/current-cluster.ts';
+import { findGrownUsage, mayAssess, mayRunAtNoSpace } from './decide/next.ts';
+import type { GuardState } from './decide/state.ts';
 import { computeUsage, decideOnProbe, type ProbeDecision, toRescueConfig } from './decide/rescue.ts';
-import type { WarningFigures } from './notify/metrics.ts';
 import {
   createNotice,
-  type Notice,
   type RescueStart,
   toRescueNotice,
   toStillFullNotice,
   toWarningNotice,
 } from './notify/notices.ts';
 import { type ClusterProbe, findEmptyPrefixes, lacksKey } from './observe/probe.ts';
+import type { CheckResult, LogFinding, ProbeFacts } from './result.ts';
 
 /** A configuration without problems. */
 type Ready = Extract<Configuration, { ok: true }>;
 
-export interface CheckResult {
-  kind:
-    | 'quiet' // No run is needed, or another one is in progress.
-    | 'unknown-quota' // No member reports its quota.
-    | 'assessed' // The store was read, and no run was started.
-    | 'still-full' // NOSPACE is active, and a run cannot help.
-    | 'run' // A run was started below the quota.
-    | 'run-at-nospace';
-  exitCode: number;
-  /** The quota usage of the fullest member at the probe; 0 without a quota. */
-  usage?: number | undefined;
-  /** From this usage, the next assessment must not wait. */
-  reassessUsage?: number | undefined;
-  warning?: WarningFigures | undefined;
-  notice?: Notice;
-}
-
-/** What the probe at the start of a check has shown. */
-export interface ProbeFacts extends Pick<ClusterProbe, 'clusterId'> {
-  /** Whether NOSPACE is on, or a file has reached GUARD_QUOTA_USAGE. */
-  isNearlyFull: boolean;
-  /** Whether NOSPACE is on in the etcd that stores this check's Job. */
-  blocksJobs: boolean;
-}
-
-/** Logs what a check found, and why nothing was done. */
-export type LogFinding = (level: 'info' | 'warn', found: string, reason: string) => void;
-
 interface CheckOptions {
   context: CommandContext;
   log: Logger;
-  isLoop: boolean;
+  /** What the earlier checks of this process have found. */
+  state: GuardState;
   /** `NAMESPACE/NAME` of this check's Kubernetes Job. */
   job: string | undefined;
-  /** Whether to check the names in GUARD_EXPENDABLE, for which etcd counts all of those objects. */
-  checksExpendable: boolean;
   logFinding: LogFinding;
   /** Logs a warning about the settings or the cluster. */
   logWarning: (warning: Diagnostic) => void;
-  /** Whether to open the store if a database is above GUARD_QUOTA_USAGE. */
-  mayAssess: (usage: number) => boolean;
-  /** From which usage the guard has seen the file grow; undefined if it checks only once. */
-  findGrownUsage: (usage: number) => number | undefined;
-  /** Whether to start a run at NOSPACE; false for a while after a backup has failed. */
-  mayRunAtNoSpace: boolean;
 }
 
 const QUIET: CheckResult = { kind: 'quiet', exitCode: EXIT.ok };
@@ -81,10 +47,13 @@ const STILL_FULL: CheckResult = { kind: 'still-full', exitCode: EXIT.partial };
  */
 export async function checkAndAct(given: Ready, options: CheckOptions): Promise<CheckResult & ProbeFacts> {
   const { config } = given;
-  const { signal } = options.context;
+  const { state, context } = options;
+  const { signal } = context;
   const probe = await probeCurrentCluster(config.etcd, config.quotaBytes, signal);
   for (const found of probe.warnings) options.logWarning(found);
-  const warning = options.checksExpendable ? await checkExpendable(config, probe, signal) : undefined;
+  // etcd counts all of those objects, so a check that stays does that only once.
+  const isRepeat = state.mode === 'stay' && state.probe !== undefined;
+  const warning = isRepeat ? undefined : await checkExpendable(config, probe, signal);
   if (warning !== undefined) options.logWarning(warning);
   const warnings = [...config.warnings, ...(warning === undefined ? [] : [warning])];
   const configuration = { ...given, config: toRescueConfig({ ...config, warnings }) };
@@ -159,7 +128,7 @@ async function act(
     case 'full':
       return actAtNoSpace(decision.reason, configuration, options);
     case 'assess':
-      return options.mayAssess(decision.fullest.usage)
+      return mayAssess(options.state, decision.fullest.usage, configuration.config, performance.now())
         ? actNearQuota(decision.fullest, configuration, options)
         : QUIET;
   }
@@ -173,7 +142,7 @@ async function actNearQuota(
   const { config } = configuration;
   const { context, log, logFinding } = options;
   const { assessRescue } = await import('./observe/assess.ts');
-  const seen = { fullest, grownUsage: options.findGrownUsage(fullest.usage) };
+  const seen = { fullest, grownUsage: findGrownUsage(options.state, fullest.usage) };
   const { kind, reason, reassessUsage, ...found } = await assessRescue(config, seen, log, context.signal);
   if (kind === 'run' || kind === 'compact') {
     const defrag = { ...config.defrag, isWithheld: kind === 'compact' };
@@ -199,7 +168,7 @@ async function actAtNoSpace(
 ): Promise<CheckResult> {
   const { config } = configuration;
   const { context, log, logFinding } = options;
-  if (!options.mayRunAtNoSpace) return STILL_FULL;
+  if (!mayRunAtNoSpace(options.state, performance.now())) return STILL_FULL;
   if (config.dryRun)
     return toOutcome('run', await rescue(configuration, options, reason), config, { isNewOutage: false });
   const { rescueFullCluster } = await import('./nospace.ts');
@@ -219,13 +188,17 @@ async function actAtNoSpace(
 /** Starts a run like a scheduled one, with its own report. */
 async function rescue(
   configuration: Ready,
-  { context, log, isLoop }: CheckOptions,
+  { context, log, state }: CheckOptions,
   reason: string,
   roleLock?: RoleLock,
 ): Promise<Report> {
   log.warn({ reason }, 'starting a run');
   const { runAndReport } = await import('../run/execute.ts');
-  return runAndReport(configuration, context, log, { isRescue: true, isGuardLoop: isLoop, roleLock });
+  return runAndReport(configuration, context, log, {
+    isRescue: true,
+    isGuardLoop: state.mode === 'loop',
+    roleLock,
+  });
 }
 
 /** If another run has taken the lock first, that one does the work. */

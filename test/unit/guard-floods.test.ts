@@ -3,7 +3,9 @@ import { dirname } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { formatBackupName } from '../../src/backup/catalog.ts';
 import { readLastRescue } from '../../src/guard/observe/assess.ts';
-import { Backoff } from '../../src/guard/decide/backoff.ts';
+import { mayAssess } from '../../src/guard/decide/next.ts';
+import { createState, recordCheck } from '../../src/guard/decide/state.ts';
+import { fakeCheck } from '../support/etcd/fake-check.ts';
 import { decideOnProbe, decideRescue, toRescueConfig } from '../../src/guard/decide/rescue.ts';
 import { computeWindow } from '../../src/run/plan/compact.ts';
 import { decideMembers } from '../../src/run/plan/defragment.ts';
@@ -58,14 +60,12 @@ async function simulate(t: TestContext, flood: Flood) {
   const { minPauseMs } = config.guard;
   const runs: { file: number; minute: number }[] = [];
   let [file, inUse, now] = [live, live, START];
-  t.mock.reset();
-  t.mock.method(performance, 'now', () => now);
-  const backoff = new Backoff();
+  let state = createState('loop');
 
   async function check() {
     const cluster = modelCluster(file, inUse);
     const probe = decideOnProbe({ ...cluster, lock: undefined }, config);
-    if (probe.kind !== 'assess' || (isLoop && !backoff.mayAssess(file / 100, config))) return 'quiet';
+    if (probe.kind !== 'assess' || (isLoop && !mayAssess(state, file / 100, config, now))) return 'quiet';
     const { fullest } = probe;
     const since = new Date(now - minPauseMs);
     const { lastRescue } = await readLastRescue(config, CLUSTER.id, since, fullest, t.signal);
@@ -95,7 +95,7 @@ async function simulate(t: TestContext, flood: Flood) {
     inUse += growth;
     file = Math.max(file, inUse);
     if (file >= 100) break;
-    backoff.record({ usage: file / 100, kind: await check(), exitCode: 0 }, minPauseMs);
+    state = recordCheck(state, fakeCheck(file / 100, { kind: await check() }), minPauseMs, now);
   }
   return { runs, isFull: file >= 100 };
 }

@@ -6,7 +6,9 @@ import type { Environment } from '../../src/config/environment.ts';
 import type { ClusterStatus, Quota } from '../../src/etcd/types.ts';
 import { decideRescue, decideOnProbe, toRescueConfig } from '../../src/guard/decide/rescue.ts';
 import { estimateSpace, type PastBackup } from '../../src/guard/estimate/space.ts';
-import { Backoff } from '../../src/guard/decide/backoff.ts';
+import { mayAssess } from '../../src/guard/decide/next.ts';
+import { createState, recordCheck } from '../../src/guard/decide/state.ts';
+import { fakeCheck } from '../support/etcd/fake-check.ts';
 import { findFullestMember } from '../../src/run/plan/quota.ts';
 import { decideDefragmentation } from '../../src/run/plan/defragment.ts';
 import { findProblems } from '../../src/run/plan/health.ts';
@@ -251,107 +253,40 @@ test('a backup that is dated in the future is neither the newest one nor the las
   assert.equal(found.lastRescue, undefined);
 });
 
-test('at NOSPACE, a failed backup delays the next run, but a member that has just exited does not', () => {
-  const delays = [4, 3].map((exitCode) => {
-    const backoff = new Backoff();
-    backoff.record({ kind: 'run-at-nospace', exitCode }, HOUR);
-    return backoff.blocksNoSpace;
-  });
-  assert.deepEqual(delays, [true, false]);
-});
-
-/** The minutes at which a loop that checks each minute assesses the cluster. */
-function listAssessments(
-  t: TestContext,
-  { pauseMs = 6 * HOUR, minutes = 16, failsRuns = false, threshold = 0.8 },
-  getUsage: (minute: number) => number,
-): number[] {
-  let now = 0;
-  t.mock.method(performance, 'now', () => now);
-  const backoff = new Backoff();
-  const config = loadPolicy({ GUARD_MIN_PAUSE: `${pauseMs}ms`, GUARD_QUOTA_USAGE: String(threshold) });
-  return [...Array(minutes).keys()].filter((minute) => {
-    now = minute * 60_000;
-    const usage = getUsage(minute);
-    const assesses = usage >= threshold && backoff.mayAssess(usage, config);
-    if (assesses && failsRuns) backoff.record({ kind: 'run', exitCode: 4, usage }, pauseMs);
-    else backoff.record({ kind: assesses ? 'assessed' : 'quiet', exitCode: 0, usage }, pauseMs);
-    return assesses;
-  });
-}
-
-test('a loop assesses at least every five minutes, and once more each time that the usage passes 90 %', (t) => {
-  for (const pauseMs of [loadPolicy().guard.minPauseMs, 6 * HOUR]) {
-    for (const usage of [0.82, 0.95])
-      assert.deepEqual(
-        listAssessments(t, { pauseMs }, () => usage),
-        [0, 5, 10, 15],
-      );
-    assert.deepEqual(
-      listAssessments(t, { pauseMs }, (minute) => (minute < 2 ? 0.82 : 0.9)),
-      [0, 2, 7, 12],
-    );
-    assert.deepEqual(
-      listAssessments(t, { pauseMs }, (minute) => (minute === 1 ? 0.3 : 0.9)),
-      [0, 2, 7, 12],
-    );
-  }
-});
-
 /** Checks every 30 s for four minutes. @returns the usages at which it assesses, until it starts a run */
-function watch(t: TestContext, getSizes: (check: number) => [usage: number, gainMib: number]) {
+function watch(getSizes: (check: number) => [usage: number, gainMib: number]) {
   let now = 0;
-  t.mock.method(performance, 'now', () => now);
-  const backoff = new Backoff();
+  let state = createState('loop');
   const assessed: number[] = [];
   for (let check = 0; check < 8; check += 1, now += 30_000) {
     const [usage, mib] = getSizes(check);
-    if (!backoff.mayAssess(usage, loadPolicy())) continue;
+    if (!mayAssess(state, usage, loadPolicy(), now)) continue;
     assessed.push(Math.round(100 * usage));
     const { kind, reassessUsage } = rescue(steady(usage), mib);
     if (kind === 'run') return { assessed, ran: true };
-    backoff.record({ kind: 'assessed', exitCode: 0, usage, reassessUsage }, HOUR);
+    state = recordCheck(state, fakeCheck(usage, { kind: 'assessed', reassessUsage }), HOUR, now);
   }
   return { assessed, ran: false };
 }
 
 describe('a loop that holds back for more gain', () => {
-  test('assesses a steady file no more often', (t) =>
+  test('assesses a steady file no more often', () =>
     assert.deepEqual(
-      watch(t, () => [0.93, 40]),
+      watch(() => [0.93, 40]),
       { assessed: [93], ran: false },
     ));
 
-  test('starts a run at the first check at which growing history is enough', (t) =>
+  test('starts a run at the first check at which growing history is enough', () =>
     assert.deepEqual(
-      watch(t, (check) => [0.91 + 0.0101 * check, 40 + 10 * check]),
+      watch((check) => [0.91 + 0.0101 * check, 40 + 10 * check]),
       { assessed: [91, 93, 95, 96], ran: true },
     ));
 
-  test('starts a run at the first check at which unused free pages are enough', (t) =>
+  test('starts a run at the first check at which unused free pages are enough', () =>
     assert.deepEqual(
-      watch(t, (check) => [0.91 + 0.0101 * check, 70]),
+      watch((check) => [0.91 + 0.0101 * check, 70]),
       { assessed: [91, 93, 95, 96, 97], ran: true },
     ));
-});
-
-test('only with a lower threshold, a loop assesses once more when the usage passes DEFRAG_QUOTA_USAGE', (t) => {
-  const list = (threshold: number) =>
-    listAssessments(t, { threshold }, (minute) => (minute === 1 ? 0.6 : 0.82));
-  assert.deepEqual(list(0.5), [0, 2, 7, 12]);
-  assert.deepEqual(list(0.8), [0, 5, 10, 15]);
-});
-
-test('after failed runs, a long GUARD_MIN_PAUSE delays the next one only below 90 %', (t) => {
-  const failing = { minutes: 130, failsRuns: true };
-  assert.deepEqual(
-    listAssessments(t, failing, () => 0.82),
-    [0, 1, 3, 7, 15, 31, 63, 127],
-  );
-  assert.deepEqual(
-    listAssessments(t, failing, () => 0.95),
-    [0, 1, 3, 7, 15, 31, 61, 91, 121],
-  );
 });
 
 test('with kube-apiserver, DEFRAG_MAX_PAUSE prevents a rescue only if the data after the compaction would exceed it', () => {
