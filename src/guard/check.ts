@@ -7,7 +7,6 @@ import type { Logger } from '../log.ts';
 import type { FullestMember } from '../run/plan/quota.ts';
 import type { Report } from '../run/report.ts';
 import { toResourcePath } from '../util/etcd-keys.ts';
-import { probeCurrentCluster } from './observe/current-cluster.ts';
 import { findGrownUsage, mayAssess, mayRunAtNoSpace } from './decide/next.ts';
 import type { GuardState } from './decide/state.ts';
 import { computeUsage, decideOnProbe, type ProbeDecision, toRescueConfig } from './decide/rescue.ts';
@@ -18,7 +17,7 @@ import {
   toStillFullNotice,
   toWarningNotice,
 } from './notify/notices.ts';
-import { type ClusterProbe, findEmptyPrefixes, lacksKey } from './observe/probe.ts';
+import { type ClusterProbe, findEmptyPrefixes, lacksKey, probeCluster } from './observe/probe.ts';
 import type { CheckResult, LogFinding, ProbeFacts } from './result.ts';
 
 /** A configuration without problems. */
@@ -49,7 +48,7 @@ export async function checkAndAct(given: Ready, options: CheckOptions): Promise<
   const { config } = given;
   const { state, context } = options;
   const { signal } = context;
-  const probe = await probeCurrentCluster(config.etcd, config.quotaBytes, signal);
+  const probe = await probeCluster(config.etcd, config.quotaBytes, signal);
   for (const found of probe.warnings) options.logWarning(found);
   // etcd counts all of those objects, so a check that stays does that only once.
   const isRepeat = state.mode === 'stay' && state.probe !== undefined;

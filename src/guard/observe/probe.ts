@@ -55,10 +55,8 @@ const RANGE = '/etcdserverpb.KV/Range';
 const CONCURRENCY = 8;
 
 /**
- * Reads each member's status, and the keys of the lock and of a restore. With etcd 3.6.6 and later that is one request to each
- * member and three more; earlier versions report their quota only in their metrics.
- *
- * Unless it fails, it uses no gRPC library. It compares no member lists: a run that follows inspects the cluster itself.
+ * Probes the cluster that a run would work on. If no endpoint responds, or another cluster does, it finds the members once with a
+ * run's client. That client follows a restore, reads the addresses in the data directory, and waits for a late network.
  *
  * @param quotaBytes QUOTA_BYTES: if it is set, no member's quota is read
  * @throws Failure `unreachable` if no endpoint responds, `configuration` if etcd refuses access or is kine, `refused` if etcd
@@ -69,7 +67,43 @@ export async function probeCluster(
   quotaBytes: number | undefined,
   signal: AbortSignal,
 ): Promise<ClusterProbe> {
-  const { first, list, ...seen } = await probeFirstEndpoint(settings, quotaBytes, signal);
+  let probe = await probeMembers(settings, quotaBytes, signal);
+  if (!Array.isArray(probe) && !probe.sawOtherCluster) return probe;
+
+  // etcd rejects a client certificate after the TLS handshake. A probe writes at once, so it can see only the broken connection.
+  const isUnexplained =
+    Array.isArray(probe) &&
+    noEndpointError(probe).errorCode === 'etcd-unreachable' &&
+    probe.some(({ error }) => error.code !== 'timeout');
+  const { discover } = await import('../../etcd/cluster/discover.ts');
+  using client = await discover(settings, signal).catch((error: unknown) => {
+    if (isUnexplained || !(error instanceof Failure)) throw error;
+    return undefined;
+  });
+  const unjoined = client?.warnings.filter(({ code }) => code === 'restore-not-joined') ?? [];
+  if (client && (unjoined.length > 0 || client.isIndirect)) {
+    const endpoints = [...client.connections.values()].map(({ endpoint }) => endpoint);
+    probe = await probeMembers({ ...settings, endpoints }, quotaBytes, signal);
+  } else if (isUnexplained) probe = await probeMembers(settings, quotaBytes, signal);
+  if (Array.isArray(probe)) throw noEndpointError(probe);
+  return { ...probe, warnings: [...probe.warnings, ...unjoined] };
+}
+
+/**
+ * Reads each member's status, and the keys of the lock and of a restore. With etcd 3.6.6 and later that is one request to each
+ * member and three more; earlier versions report their quota only in their metrics.
+ *
+ * It uses no gRPC library, and compares no member lists: a run that follows inspects the cluster itself.
+ * @returns the error of each endpoint if none responds
+ */
+async function probeMembers(
+  settings: EtcdSettings,
+  quotaBytes: number | undefined,
+  signal: AbortSignal,
+): Promise<ClusterProbe | EndpointError[]> {
+  const response = await probeFirstEndpoint(settings, quotaBytes, signal);
+  if (Array.isArray(response)) return response;
+  const { first, list, ...seen } = response;
   const probes = new Map([[first.status.memberId, first]]);
   const isMissing = ({ id }: ListedMember): boolean => !probes.has(id);
   const results = new Map<string, MemberProbe | EtcdError>([[seen.endpoint, first]]);
@@ -155,8 +189,7 @@ async function probeFirstEndpoint(
   settings: EtcdSettings,
   quotaBytes: number | undefined,
   signal: AbortSignal,
-  isRetry = false,
-): Promise<FirstProbe> {
+): Promise<FirstProbe | EndpointError[]> {
   const failed: EndpointError[] = [];
   let kine: string | undefined;
   const fallbacks = settings.endpoints.flatMap((one) => findIpv6Fallback(one, settings.endpoints) ?? []);
@@ -181,15 +214,7 @@ async function probeFirstEndpoint(
     }
   }
   if (kine !== undefined) throw kineError(kine);
-  const failure = noEndpointError(failed);
-  const isSilent = failed.every(({ error }) => error.code === 'timeout');
-  if (failure.errorCode !== 'etcd-unreachable' || isSilent || isRetry) throw failure;
-
-  // A run's client waits for a late network. It also reports a rejected client certificate: etcd rejects that after
-  // the TLS handshake, and a probe, which writes at once, can see only the broken connection.
-  const { discover } = await import('../../etcd/cluster/discover.ts');
-  (await discover(settings, signal)).close();
-  return probeFirstEndpoint(settings, quotaBytes, signal, true);
+  return failed;
 }
 
 /** If etcd refuses the read, it lists none. */
