@@ -18,7 +18,7 @@ For all rules, see "The guard" in the manual's operations.md.`,
     stay: {
       type: 'string',
       value: 'TIME',
-      help: 'keep checking for TIME, but only while etcd is nearly full',
+      help: 'keep checking for TIME if etcd is nearly full, or is filling up',
     },
     job: { type: 'string', value: 'NAMESPACE/NAME', help: 'the Kubernetes Job of a check that stays' },
   },

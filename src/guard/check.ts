@@ -7,9 +7,15 @@ import type { Logger } from '../log.ts';
 import type { FullestMember } from '../run/plan/quota.ts';
 import type { Report } from '../run/report.ts';
 import { toResourcePath } from '../util/etcd-keys.ts';
-import { findGrownUsage, mayAssess, mayRunAtNoSpace } from './decide/next.ts';
+import { findGrownUsage, findRecentOutage, mayAssess, mayRunAtNoSpace } from './decide/next.ts';
 import type { GuardState } from './decide/state.ts';
-import { computeUsage, decideOnProbe, type ProbeDecision, toRescueConfig } from './decide/rescue.ts';
+import {
+  computeInUse,
+  computeUsage,
+  decideOnProbe,
+  type ProbeDecision,
+  toRescueConfig,
+} from './decide/rescue.ts';
 import {
   createNotice,
   type RescueStart,
@@ -17,8 +23,8 @@ import {
   toStillFullNotice,
   toWarningNotice,
 } from './notify/notices.ts';
-import { type ClusterProbe, findEmptyPrefixes, lacksKey, probeCluster } from './observe/probe.ts';
-import type { CheckResult, LogFinding, ProbeFacts } from './result.ts';
+import { type ClusterProbe, findEmptyPrefixes, probeCluster, readModRevision } from './observe/probe.ts';
+import type { CheckResult, LogFinding, ProbedResult, ProbeFacts } from './result.ts';
 
 /** A configuration without problems. */
 type Ready = Extract<Configuration, { ok: true }>;
@@ -44,11 +50,12 @@ const STILL_FULL: CheckResult = { kind: 'still-full', exitCode: EXIT.partial };
  * loaded only then.
  * @throws Failure `unreachable`, `configuration`; EtcdError
  */
-export async function checkAndAct(given: Ready, options: CheckOptions): Promise<CheckResult & ProbeFacts> {
+export async function checkAndAct(given: Ready, options: CheckOptions): Promise<ProbedResult> {
   const { config } = given;
   const { state, context } = options;
   const { signal } = context;
   const probe = await probeCluster(config.etcd, config.quotaBytes, signal);
+  const at = performance.now();
   for (const found of probe.warnings) options.logWarning(found);
   // etcd counts all of those objects, so a check that stays does that only once.
   const isRepeat = state.mode === 'stay' && state.probe !== undefined;
@@ -60,20 +67,31 @@ export async function checkAndAct(given: Ready, options: CheckOptions): Promise<
   const usage = computeUsage(probe, config);
   const facts: ProbeFacts = {
     clusterId: probe.clusterId,
+    at,
+    revision: Math.max(...probe.members.map(({ status }) => status?.revision ?? 0)),
+    usage,
+    inUse: computeInUse(probe, config),
+    isAtNoSpace: isAtNoSpace(probe),
     isNearlyFull: isAtNoSpace(probe) || (!!usage && usage >= config.guard.quotaUsage),
-    blocksJobs: isAtNoSpace(probe) && (await storesJob(config, probe, options)),
+    isBusy: decision.kind === 'busy',
+    blocksJobs: await blocksJobs(config, probe, options),
   };
-  return { ...(await act(decision, configuration, options)), usage, ...facts };
+  return { ...(await act(decision, configuration, options)), probe: facts };
 }
 
-/** If another etcd is full, such as one for Events, Kubernetes still starts checks. */
-async function storesJob(
-  config: Config,
-  { endpoint }: ClusterProbe,
-  { job, context }: CheckOptions,
-): Promise<boolean> {
-  const target = { endpoint, settings: config.etcd, signal: context.signal };
-  return job !== undefined && !(await lacksKey(target, `${config.objectPrefix}jobs/${job}`));
+/** Without their leaders, no Job starts. Each renews a Lease of this name every two seconds, unless it needs no election. */
+const CONTROLLERS = ['kube-controller-manager', 'kube-scheduler'];
+
+async function blocksJobs(config: Config, probe: ClusterProbe, options: CheckOptions): Promise<boolean> {
+  const { job, state, context } = options;
+  const target = { endpoint: probe.endpoint, settings: config.etcd, signal: context.signal };
+  const read = (key: string) => readModRevision(target, config.objectPrefix + key);
+  // If another etcd is full, such as one for Events, Kubernetes still starts checks.
+  if (isAtNoSpace(probe)) return job !== undefined && (await read(`jobs/${job}`)) !== 0;
+  const outage = findRecentOutage(state, performance.now());
+  if (outage === undefined) return false;
+  const renewals = await Promise.all(CONTROLLERS.map((name) => read(`leases/kube-system/${name}`)));
+  return renewals.some((revision = outage) => revision > 0 && revision <= outage);
 }
 
 /** A misspelled name in GUARD_EXPENDABLE would otherwise show only when the cluster is full. @returns a warning */

@@ -5,7 +5,7 @@ import { createLog } from '../log.ts';
 import { pause } from '../util/async.ts';
 import { collectGarbage } from '../util/node-workarounds/garbage.ts';
 import { checkAndAct } from './check.ts';
-import { computeTimeLeft, decidePause } from './decide/next.ts';
+import { computePause, computeTimeLeft, mustStay } from './decide/next.ts';
 import { createState, recordCheck, recordError } from './decide/state.ts';
 import { createReporter } from './notify/reporter.ts';
 
@@ -20,11 +20,12 @@ interface GuardArguments {
 }
 
 /**
- * Checks once; with `stayMs`, while etcd is nearly full; or with only `everyMs`, until a signal ends the process.
+ * Checks once; with `stayMs`, for as long as `mustStay` says; or with only `everyMs`, until a signal ends the process.
  * @returns the exit code of the only check, of the stay, or of the signal
  */
 export async function runGuard(args: GuardArguments, given: CommandContext): Promise<number> {
-  const { everyMs = STAY_EVERY_MS, stayMs = Infinity, job } = args;
+  const { stayMs = Infinity, job } = args;
+  const everyMs = Math.min(args.everyMs ?? STAY_EVERY_MS, stayMs);
   const { signal } = given;
   // A rescue copies nothing, so a mistake in the settings of the second store must not prevent it.
   const env = Object.fromEntries(
@@ -34,12 +35,12 @@ export async function runGuard(args: GuardArguments, given: CommandContext): Pro
   const log = createLog(configuration.reporting, given);
   const mode = chooseMode(args, configuration);
   const reporter = createReporter(log, { isLoop: mode === 'loop' });
-  let state = createState(mode, performance.now() + computeTimeLeft(stayMs, job, new Date()));
+  let state = createState(mode, stayMs, computeTimeLeft(stayMs, job, new Date()), performance.now());
   if (mode === 'loop') log.info({ everyMs }, 'looking until a signal comes');
 
   for (let count = 0; !signal.aborted; count += 1) {
-    // In a burst, an examination must not delay the probe that shows the growth.
-    const probeAt = performance.now() + everyMs;
+    const { isWatching: wasWatching } = state;
+    const startedAt = performance.now();
     // kubeadm renews certificates, and the new keys are secrets too.
     if (count > 0) configuration = readConfiguration(env);
     const context = { ...given, env, ...(count > 0 && { redactor: createEnvironmentRedactor(env) }) };
@@ -58,11 +59,14 @@ export async function runGuard(args: GuardArguments, given: CommandContext): Pro
       if (isFatal) throw error;
       state = recordError(state);
     }
-    const pauseMs = mode === 'loop' ? everyMs : decidePause(state, probeAt, performance.now());
-    if (mode === 'once' || pauseMs === undefined) return state.exitCode;
-    if (mode === 'stay' && count === 0) log.info({ everyMs }, 'watching until the next check is due');
+    const now = performance.now();
+    if (mode === 'once' || (mode === 'stay' && !mustStay(state, now))) return state.exitCode;
+    if (mode === 'stay' && state.isWatching && !wasWatching)
+      log.info({ everyMs }, 'watching until the next check is due');
     // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
-    collectGarbage();
+    if (mode === 'loop' || state.isWatching) collectGarbage();
+    const probedAt = Math.max(startedAt, state.probe?.at ?? 0);
+    const pauseMs = mode === 'loop' ? everyMs : computePause(state, everyMs, now - probedAt);
     await pause(pauseMs, signal).catch(() => undefined); // only the signal ends it
   }
   return toExitCode(signal.reason);

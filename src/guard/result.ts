@@ -10,8 +10,6 @@ export interface CheckResult {
     | 'run' // A run was started below the quota.
     | 'run-at-nospace';
   exitCode: number;
-  /** The quota usage of the fullest member at the probe; 0 without a quota. */
-  usage?: number | undefined;
   /** From this usage, the next assessment must not wait. */
   reassessUsage?: number | undefined;
   warning?: WarningFigures | undefined;
@@ -21,11 +19,23 @@ export interface CheckResult {
 /** What the probe at the start of a check has shown. */
 export interface ProbeFacts {
   clusterId: string;
+  /** By `performance.now()`. */
+  at: number;
+  revision: number;
+  /** The fullest file, as a part of its quota; 0 without a quota, and undefined if that is unknown. */
+  usage: number | undefined;
+  /** The same for the size in use. */
+  inUse: number;
+  isAtNoSpace: boolean;
   /** Whether NOSPACE is on, or a file has reached GUARD_QUOTA_USAGE. */
   isNearlyFull: boolean;
-  /** Whether NOSPACE is on in the etcd that stores this check's Job. */
+  /** Whether a run holds the lock. */
+  isBusy: boolean;
+  /** Whether NOSPACE, or a crash that it has caused, keeps Kubernetes from starting the next check. */
   blocksJobs: boolean;
 }
+
+export type ProbedResult = CheckResult & { probe: ProbeFacts };
 
 /** Logs what a check found, and why nothing was done. */
 export type LogFinding = (level: 'info' | 'warn', found: string, reason: string) => void;

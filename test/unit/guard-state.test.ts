@@ -1,14 +1,22 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { computeTimeLeft, decidePause, mayAssess, mayRunAtNoSpace } from '../../src/guard/decide/next.ts';
+import {
+  computePause,
+  computeTimeLeft,
+  findGrownUsage,
+  findRecentOutage,
+  mayAssess,
+  mayRunAtNoSpace,
+  mustStay,
+} from '../../src/guard/decide/next.ts';
 import { createState, recordCheck, recordError } from '../../src/guard/decide/state.ts';
 import { loadPolicy } from '../support/etcd/cluster-status.ts';
-import { type Check, fakeCheck } from '../support/etcd/fake-check.ts';
+import { type CheckChanges, fakeCheck } from '../support/etcd/fake-check.ts';
 
 const HOUR = 3_600_000;
 
 /** A probe: its second, and the file in percent of the quota. */
-type Step = [second: number, percent: number | 'error', changes?: Partial<Check>];
+type Step = [second: number, percent: number | 'error', changes?: CheckChanges];
 
 const WARNING = { kind: 'assessed' } as const;
 const RUN = { kind: 'run' } as const;
@@ -18,12 +26,25 @@ const RESCUE = { kind: 'run-at-nospace', blocksJobs: true } as const;
 /** The check leaves after the last step, and not before. It is due after 600 s. */
 // biome-ignore format: one row per sequence
 const STAYS: Record<string, { steps: Step[]; exitCode?: number; leftSeconds?: number }> = {
-  'a quiet etcd': { steps: [[0, 50]] },
+  'a quiet etcd': { steps: [[0, 50], [10, 50]] },
+  'ordinary writes': { steps: [[0, 50], [10, 50.2]] },
+  'pages that are freed and taken': { steps: [[0, 50, { inUse: 0.4 }], [10, 50, { inUse: 0.3999 }]] },
+  'a flood below the threshold': { steps: [[0, 40], [10, 41], [25, 41], [600, 41]] },
+  'a flood into free pages': { steps: [[0, 70, { inUse: 0.3 }], [10, 70, { inUse: 0.32 }], [600, 70, { inUse: 0.32 }]] },
+  'a flood that cannot use the free pages': { steps: [[0, 75, { inUse: 0.1 }], [10, 75.5, { inUse: 0.105 }], [600, 75.5, { inUse: 0.105 }]] },
+  'a compaction between the probes of a quiet etcd': { steps: [[0, 50], [10, 50, { inUse: 0.45 }], [20, 50, { inUse: 0.45 }]] },
+  'a compaction between the probes of a flood': { steps: [[0, 50], [10, 50, { inUse: 0.45 }], [20, 50, { inUse: 0.47 }], [600, 50, { inUse: 0.47 }]] },
+  'another run': { steps: [[0, 50, { isBusy: true }], [10, 50, { isBusy: true }], [25, 50]] },
+  'another run that does not end': { steps: [[0, 50, { isBusy: true }], [600, 50, { isBusy: true }]] },
+  'a second probe that fails': { steps: [[0, 50], [10, 'error'], [25, 50], [600, 50]] },
   'a steady file above the threshold': { steps: [[0, 85, WARNING], [300, 85], [600, 85]] },
-  'a rescue that frees the file': { steps: [[0, 85, RUN], [15, 40]] },
-  'an overdue check, which probes once more after its examination': { steps: [[0, 85, WARNING], [15, 86, WARNING]], leftSeconds: -5 },
+  'a rescue that frees the file': { steps: [[0, 85, RUN], [15, 40], [25, 40], [600, 40]] },
+  'a rescue at the end of the stay': { steps: [[0, 85], [590, 90, RUN], [620, 40], [630, 41]] },
+  'an overdue check of a slow flood': { steps: [[0, 40], [10, 42]], leftSeconds: -5 },
+  'an overdue check, which probes again after each examination': { steps: [[0, 85, WARNING], [15, 86, WARNING], [25, 86]], leftSeconds: -5 },
   'a file that is about to reach its quota': { steps: [[0, 85], [585, 90], [600, 93], [615, 96], [630, 96]] },
-  'NOSPACE that keeps the successor from starting': { steps: [[0, 100, FULL], [600, 100, FULL], [700, 'error'], [900, 100, RESCUE], [915, 85]] },
+  'NOSPACE that keeps the successor from starting': { steps: [[0, 100, FULL], [600, 100, FULL], [700, 'error'], [900, 100, RESCUE], [915, 85], [925, 85]] },
+  'controllers that have crashed at NOSPACE': { steps: [[0, 100, RESCUE], [15, 40, { blocksJobs: true }], [700, 40, { blocksJobs: true }], [715, 40]] },
   'NOSPACE in another etcd than that of the Job': { steps: [[0, 100, { ...FULL, blocksJobs: false }], [600, 100, { ...FULL, blocksJobs: false }]], exitCode: 5 },
   'a failed backup': { steps: [[0, 85, { ...RUN, exitCode: 4 }], [15, 85]], exitCode: 4 },
   'an incomplete run': { steps: [[0, 85, { ...RUN, exitCode: 5 }], [15, 85], [600, 85]], exitCode: 5 },
@@ -33,27 +54,60 @@ const STAYS: Record<string, { steps: Step[]; exitCode?: number; leftSeconds?: nu
 describe('when a check that stays leaves', () => {
   for (const [name, { steps, exitCode = 0, leftSeconds = 600 }] of Object.entries(STAYS))
     test(name, () => {
-      let state = createState('stay', leftSeconds * 1000);
+      let state = createState('stay', 600_000, leftSeconds * 1000);
       const leaves = steps.map(([second, percent, changes]) => {
         const now = second * 1000;
         state =
           percent === 'error'
             ? recordError(state)
-            : recordCheck(state, fakeCheck(percent / 100, changes), HOUR, now);
-        return decidePause(state, now + 15_000, now) === undefined;
+            : recordCheck(state, fakeCheck(percent / 100, { at: now, ...changes }), HOUR, now);
+        return !mustStay(state, now);
       });
       assert.deepEqual([leaves.indexOf(true), state.exitCode], [steps.length - 1, exitCode]);
     });
 });
 
-test("a stay counts from the Job's scheduled time, but a clock that is behind does not prolong it", () => {
-  const getLeft = (job: string, minutes: number) =>
-    computeTimeLeft(600_000, job, new Date((30_000_000 + minutes) * 60_000)) / 60_000;
+test('the second probe comes within ten seconds, and an examination does not delay later ones', () => {
+  const first = recordCheck(createState('stay', 600_000), fakeCheck(0.5), HOUR, 0);
+  const second = recordCheck(first, fakeCheck(0.6, { at: 10_000 }), HOUR, 10_000);
+  assert.deepEqual([computePause(first, 60_000, 0), computePause(first, 200, 0)], [10_000, 200]);
+  assert.deepEqual([computePause(second, 15_000, 4000), computePause(second, 15_000, 20_000)], [11_000, 0]);
+});
+
+test('only a check with a quarter of its time left waits for growth', () => {
+  const waits = [590_000, 150_000, 149_000, -5000].map(
+    (leftMs) => findGrownUsage(createState('stay', 600_000, leftMs), 0.88) !== undefined,
+  );
+  assert.deepEqual(waits, [true, true, false, false]);
   assert.deepEqual(
-    [3, 12, -5].map((minutes) => getLeft('a/guard-30000000', minutes)),
+    [findGrownUsage(createState('loop'), 0.5), findGrownUsage(createState('once'), 0.5)],
+    [0.51, undefined],
+  );
+});
+
+const recordRescue = (blocksJobs: boolean) =>
+  recordCheck(createState('stay'), fakeCheck(1, { ...RESCUE, blocksJobs, revision: 7 }), HOUR, 0);
+
+test("a check waits for the controllers only for some minutes after NOSPACE, and only in its Job's etcd", () => {
+  assert.deepEqual(
+    [
+      findRecentOutage(recordRescue(true), 330_000),
+      findRecentOutage(recordRescue(true), 600_000),
+      findRecentOutage(recordRescue(false), 1),
+    ],
+    [7, undefined, undefined],
+  );
+});
+
+const getMinutesLeft = (job: string, minutes: number) =>
+  computeTimeLeft(600_000, job, new Date((30_000_000 + minutes) * 60_000)) / 60_000;
+
+test("a stay counts from the Job's scheduled time, but a clock that is behind does not prolong it", () => {
+  assert.deepEqual(
+    [3, 12, -5].map((minutes) => getMinutesLeft('a/guard-30000000', minutes)),
     [7, -2, 10],
   );
-  assert.equal(getLeft('a/manual-1', 3), 10);
+  assert.equal(getMinutesLeft('a/manual-1', 3), 10);
 });
 
 test('at NOSPACE, a failed backup delays the next run, but a member that has just exited does not', () => {
@@ -86,6 +140,8 @@ const ASSESSMENTS: Record<string, { getUsage: (minute: number) => number; loop: 
   'a steady file at 95 %': { getUsage: () => 0.95, loop: [0, 5, 10, 15], stay: [0] },
   'a file that passes 90 %': { getUsage: (minute) => (minute < 2 ? 0.82 : 0.9), loop: [0, 2, 7, 12], stay: [0, 2] },
   'a file that passes 90 % again': { getUsage: (minute) => (minute === 1 ? 0.3 : 0.9), loop: [0, 2, 7, 12], stay: [0, 2] },
+  'a file that passes 80 % again': { getUsage: (minute) => (minute === 1 ? 0.74 : 0.82), loop: [0, 2, 7, 12], stay: [0, 2] },
+  'a file that passes 97 %': { getUsage: (minute) => (minute < 2 ? 0.96 : 0.97), loop: [0, 2, 7, 12], stay: [0, 2] },
   'a file that loses half of its room': { getUsage: (minute) => (minute < 3 ? 0.91 : 0.96), loop: [0, 5, 10, 15], stay: [0, 3] },
 };
 
@@ -98,11 +154,12 @@ describe('when a loop and a check that stays assess', () => {
     });
 });
 
-test('only with a lower threshold, a loop assesses once more when the usage passes DEFRAG_QUOTA_USAGE', () => {
-  const list = (threshold: number) =>
-    listAssessments('loop', { threshold }, (minute) => (minute === 1 ? 0.6 : 0.82));
-  assert.deepEqual(list(0.5), [0, 2, 7, 12]);
-  assert.deepEqual(list(0.8), [0, 5, 10, 15]);
+const listAfterDip = (threshold: number) =>
+  listAssessments('loop', { threshold, failsRuns: true }, (minute) => (minute === 4 ? 0.6 : 0.82));
+
+test('only with a lower threshold, a loop assesses during its backoff when the usage passes DEFRAG_QUOTA_USAGE', () => {
+  assert.deepEqual(listAfterDip(0.5), [0, 1, 3, 5, 13]);
+  assert.deepEqual(listAfterDip(0.8), [0, 1, 3, 7, 15]);
 });
 
 test('after failed runs, a long GUARD_MIN_PAUSE delays the next one only below 90 %', () => {

@@ -1,7 +1,7 @@
 import type { Config } from '../../config/config.ts';
 import { MINUTE_MS } from '../../util/async.ts';
-import { hasPassedDefragUsage, URGENT_USAGE } from './rescue.ts';
-import { type GuardState, isDue } from './state.ts';
+import { hasPassedDefragUsage, toLevel, URGENT_USAGE } from './rescue.ts';
+import { type GuardState, HANDOVER_MS, hasBackup } from './state.ts';
 import { addGrowth } from './steady.ts';
 
 // Decides from the guard's state whether it assesses, runs, waits or leaves.
@@ -10,6 +10,10 @@ import { addGrowth } from './steady.ts';
 const ASSESSMENTS_PER_PAUSE = 6;
 /** The default of GUARD_MIN_PAUSE. A longer pause delays only runs below `URGENT_USAGE`. */
 const DEFAULT_PAUSE_MS = 30 * MINUTE_MS;
+/** The longest pause before a probe that has to show the pace. */
+const PACE_MS = 10_000;
+/** NOSPACE crashes Kubernetes' controllers, and kubelet delays their restart by up to five minutes. */
+const RESTART_MS = 7 * MINUTE_MS;
 /** A CronJob ends the name of a Job with its scheduled time, in minutes since 1970. */
 const SCHEDULED_MINUTE = /-(\d{8})$/;
 
@@ -29,7 +33,7 @@ export function mayAssess(state: GuardState, usage: number, config: Config, now:
   if (isUrgent && lowestUsage < URGENT_USAGE) return true;
   if (hasPassedDefragUsage(config, lowestUsage, usage)) return true;
   if (now < state.backoff.until && (!isUrgent || now - state.run.at < DEFAULT_PAUSE_MS)) return false;
-  if (usage >= reassessUsage) return true;
+  if (usage >= reassessUsage || toLevel(usage) > toLevel(lowestUsage)) return true;
   // The next Job assesses again, so a check that stays does that only if half of the room is gone.
   if (state.mode === 'stay') return usage >= Math.max((lowestUsage + 1) / 2, addGrowth(lowestUsage));
   return now - at >= Math.min(config.guard.minPauseMs, DEFAULT_PAUSE_MS) / ASSESSMENTS_PER_PAUSE;
@@ -40,13 +44,23 @@ export const mayRunAtNoSpace = ({ backoff }: GuardState, now: number): boolean =
   now >= backoff.until || backoff.hadBackup;
 
 /** The usage from which the file has grown since the last run; undefined if this process cannot see growth. */
-export const findGrownUsage = ({ mode, run }: GuardState, usage: number): number | undefined =>
-  mode === 'once' ? undefined : addGrowth(Math.min(usage, run.lowestUsage));
+export const findGrownUsage = ({ seesGrowth, run }: GuardState, usage: number): number | undefined =>
+  seesGrowth ? addGrowth(Math.min(usage, run.lowestUsage)) : undefined;
 
-/** The pause until `probeAt`, or until the next check is due if that is sooner; undefined if the check leaves. */
-export function decidePause(state: GuardState, probeAt: number, now: number): number | undefined {
-  const { probe, isAboutToFill, extraProbe, dueAt } = state;
-  const isNeeded = probe?.blocksJobs || isAboutToFill || extraProbe === 'next';
-  if (!probe?.isNearlyFull || (isDue(state, now) && !isNeeded)) return undefined;
-  return Math.max(0, Math.ceil((isDue(state, now) ? probeAt : Math.min(probeAt, dueAt)) - now));
+/** The revision of a NOSPACE from which the controllers may not have recovered yet. */
+export const findRecentOutage = ({ outage }: GuardState, now: number): number | undefined =>
+  outage && now - outage.at < RESTART_MS ? outage.revision : undefined;
+
+/** Whether a check that may stay probes again. */
+export function mustStay({ probe, fullAt, exitCode, dueAt, isWatching }: GuardState, now: number): boolean {
+  // Also if it is due: its successor might not start in time.
+  if (probe?.blocksJobs || fullAt === undefined || fullAt < now + HANDOVER_MS) return true;
+  // After most failures the Job starts a new pod, perhaps on a node whose store works.
+  if (now >= dueAt || !hasBackup(exitCode)) return false;
+  // Another run can pause the writes, which hides their pace.
+  return isWatching || probe?.isBusy === true;
 }
+
+/** The pause counts from the probe, because an examination must not delay the one that shows a burst's growth. */
+export const computePause = ({ fullAt }: GuardState, everyMs: number, sinceProbeMs: number): number =>
+  Math.max(0, Math.ceil(Math.min(everyMs, fullAt === undefined ? PACE_MS : Infinity) - sinceProbeMs));

@@ -50,6 +50,11 @@ export const explainBelowThreshold = (fullest: FullestMember, quotaUsage: number
 export const computeUsage = (probe: ProbeResult, policy: Pick<Policy, 'quotaBytes'>): number | undefined =>
   findFullestMember(probe, policy)?.usage ?? (hasNoQuota(probe, policy) ? 0 : undefined);
 
+/** The largest size in use, as a part of the fullest member's quota; 0 without one. */
+export const computeInUse = (probe: ProbeResult, policy: Pick<Policy, 'quotaBytes'>): number =>
+  Math.max(0, ...getVoters(probe).map(({ status }) => status?.dbSizeInUse ?? 0)) /
+  (findFullestMember(probe, policy)?.quotaBytes ?? Infinity);
+
 const hasNoQuota = (cluster: ProbeResult, policy: Pick<Policy, 'quotaBytes'>): boolean =>
   getVoters(cluster).every((member) => member.status && getQuota(member, cluster, policy).kind === 'none');
 
@@ -67,6 +72,9 @@ export interface Estimate {
   /** The basis of the estimate, for a message. */
   basis: string;
 }
+
+/** How many of the levels a file has passed. Each one is a new problem, which the guard assesses and posts. */
+export const toLevel = (usage: number): number => [0.8, 0.9, 0.97].filter((level) => usage >= level).length;
 
 /** Above this part of the quota a run does not wait for GUARD_MIN_PAUSE. */
 export const URGENT_USAGE = 0.9;

@@ -18,7 +18,7 @@ export const addGrowth = (usage: number): number =>
 
 export interface SteadyFacts {
   fullest: FullestMember;
-  /** From this usage, the guard has seen the file grow. A single check cannot see that, so it compacts to be safe. */
+  /** From this usage, the guard has seen the file grow. If it has no time to see that, it compacts to be safe. */
   grownUsage?: number | undefined;
   now: Date;
 }

@@ -5,6 +5,7 @@ import { RAISE_QUOTA } from '../../etcd/types.ts';
 import { formatUsageCommand, type FullestMember, THEN_DISARM } from '../../run/plan/quota.ts';
 import type { Report } from '../../run/report.ts';
 import type { Notification } from '../../sinks/notify.ts';
+import { toLevel } from '../decide/rescue.ts';
 import type { RescueAssessment } from '../observe/assess.ts';
 
 // What the guard posts to NOTIFY_WEBHOOK_URL, and which messages count as repeats.
@@ -15,11 +16,6 @@ export interface Notice extends Pick<Notification, 'summary' | 'nextStep' | 'cod
   /** Whether it starts or ends an outage. It is then sent even if the last one had the same key. */
   isNew?: boolean;
 }
-
-/** A file that passes one of these parts of its quota is a new problem. */
-const LEVELS = [0.8, 0.9, 0.97];
-
-const toLevel = (usage: number): number => LEVELS.filter((level) => usage >= level).length;
 
 const adviseOnUsage = (config: Config): string =>
   config.backup.enabled

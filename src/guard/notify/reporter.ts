@@ -3,7 +3,7 @@ import type { Configuration } from '../../config/config.ts';
 import { type Diagnostic, formatError } from '../../errors.ts';
 import { type Logger, logWarning } from '../../log.ts';
 import { HOUR_MS, MINUTE_MS } from '../../util/async.ts';
-import type { CheckResult, LogFinding, ProbeFacts } from '../result.ts';
+import type { LogFinding, ProbedResult } from '../result.ts';
 import { isRun } from '../decide/state.ts';
 import { type CheckFigures, sendCheck } from './metrics.ts';
 import { type Notice, toErrorNotice } from './notices.ts';
@@ -54,11 +54,15 @@ export function createReporter(log: Logger, options: { isLoop: boolean }) {
     logWarning(warning: Diagnostic): void {
       if (isNew(warning.message, '')) logWarning(log, warning);
     },
-    reportCheck(result: CheckResult & ProbeFacts, ...target: Target): Promise<void> {
-      const { kind, usage, warning, notice } = result;
-      clusterId = result.clusterId;
+    reportCheck(result: ProbedResult, ...target: Target): Promise<void> {
+      const { kind, probe, warning, notice } = result;
+      clusterId = probe.clusterId;
       if (isRun(result)) reported.delete('finding'); // log the first finding after a run, even if it is a repeat
-      const figures = { isOk: kind !== 'unknown-quota', usage: isRun(result) ? undefined : usage, warning };
+      const figures = {
+        isOk: kind !== 'unknown-quota',
+        usage: isRun(result) ? undefined : probe.usage,
+        warning,
+      };
       return send(figures, notice, ...target);
     },
     /** The command itself logs a fatal error. */

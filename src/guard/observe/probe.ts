@@ -174,11 +174,11 @@ export async function findEmptyPrefixes(
   return prefixes.filter((_, index) => counts?.[index] === '0');
 }
 
-/** False if etcd does not respond. */
-export async function lacksKey(target: MemberTarget, key: string): Promise<boolean> {
-  const range = encodeMessage({ 1: key, 7: true, 9: true });
+/** 0 if there is no such key, and undefined if etcd does not respond. */
+export async function readModRevision(target: MemberTarget, key: string): Promise<number | undefined> {
+  const range = encodeMessage({ 1: key, 7: true, 8: true }); // Field 8 is `keys_only`.
   const response = await withSession(target, (session) => session.call(RANGE, range)).catch(ignoreEtcdError);
-  return response?.getSigned(4) === '0';
+  return response && Number(response.getMessages(2)[0]?.getSigned(3) ?? 0);
 }
 
 const withStatus = (member: ListedMember, status: MemberStatus | undefined): Member =>

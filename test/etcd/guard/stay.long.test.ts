@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startAfterNight, watchBurst } from '../../support/etcd/burst.ts';
 import { deleteAll, fillWithLiveData } from '../../support/etcd/fill.ts';
-import { addHistory } from '../../support/etcd/nearly-full.ts';
+import { addHistory, floodUntilFull } from '../../support/etcd/nearly-full.ts';
 import { startNearlyFullMember } from '../../support/etcd/stay.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { hasMessage, isNearlyFullWarning } from '../../support/run/log-lines.ts';
@@ -44,6 +44,21 @@ describe('when a check leaves', { concurrency: 2 }, () => {
     await deleteAll(etcd.cluster, '/filler/');
     assert.equal((await job.finished).code, 0);
     assert.equal(await etcd.cluster.etcdctl('alarm', 'list'), '');
+  });
+
+  test('after NOSPACE, an overdue check stays until the controllers renew their Leases', async () => {
+    await using etcd = await startNearlyFullMember();
+    const write = (key: string) => etcd.cluster.etcdctl('put', `/registry/${key}`, 'x');
+    const leases = ['kube-controller-manager', 'kube-scheduler'].map((name) => `leases/kube-system/${name}`);
+    for (const key of [`jobs/${OVERDUE_JOB}`, ...leases]) await write(key);
+    await floodUntilFull(etcd.cluster);
+    await using job = await startJob(etcd.env, { args: OVERDUE });
+    await job.waitForLine(hasMessage('no run is needed'));
+    for (const lease of leases) {
+      assert.equal(await Promise.race([job.finished, sleep(3000, 'stays')]), 'stays');
+      await write(lease);
+    }
+    assert.equal((await job.finished).code, 0);
   });
 
   test('only a failure of the first probe fails the check and posts to the chat', async () => {
@@ -88,7 +103,17 @@ describe('when a check leaves', { concurrency: 2 }, () => {
 describe('a check that stays, on the day of a defragmentation', { concurrency: 3 }, () => {
   test('it stops a burst that it meets early', async (t) => {
     await using steady = await startAfterNight(72);
-    assert.equal((await watchBurst(t, steady, 28, 4)).isRefused, false);
+    const { isRefused, pauses, backups } = await watchBurst(t, steady, 28, 4);
+    assert.deepEqual([isRefused, pauses], [false, 0]);
+    assert.ok(backups >= 1 && backups <= 3, `${backups} backups`);
+  });
+
+  test('it does not wait for growth if the clock leaves it no time', async () => {
+    await using steady = await startAfterNight(72);
+    await steady.write(16);
+    const countReports = async (args: string[]) =>
+      (await runJob(steady.env, { args })).lines.filter(hasMessage('report')).length;
+    assert.deepEqual([await countReports(['guard', '--stay=2s']), await countReports(OVERDUE)], [0, 1]);
   });
 
   for (const live of [20, 40, 60])
@@ -96,7 +121,10 @@ describe('a check that stays, on the day of a defragmentation', { concurrency: 3
       test(`it stops a burst in its eighth minute, with live data at ${live} and the backups of ${store}`, async (t) => {
         await using steady = await startAfterNight(live, store === 'store' ? 92 : undefined);
         const BACKUP_STORE = `${steady.cluster.folder}/${store}`;
-        assert.equal((await watchBurst(t, steady, 100 - live, 7.4, { BACKUP_STORE })).isRefused, false);
+        const { isRefused, pauses, backups } = await watchBurst(t, steady, 100 - live, 7.4, { BACKUP_STORE });
+        assert.equal(isRefused, false);
+        assert.ok(pauses === 0 || pauses === 3, `${pauses} pauses of three members`);
+        assert.ok(backups >= 1 && backups <= 3, `${backups} backups`);
       });
 
   test("it starts no run on a steady file at 93, also at the end of kube-apiserver's interval", async (t) => {
@@ -106,15 +134,17 @@ describe('a check that stays, on the day of a defragmentation', { concurrency: 3
     for (let check = 0; check < 10; check += 1) {
       await steady.write(3.6);
       await using job = await startJob(steady.env, { args: ['guard', '--stay=12s', '--every=200ms'] });
-      await Promise.race([job.waitForLine(isWatching), job.finished]);
+      await job.waitForLine(isWatching);
       await steady.write(0.4);
       await steady.compact();
       await steady.passIntervals(1, 4);
-      const { code, lines, stdout } = await job.finished;
+      const { code, lines, stdout, seconds } = await job.finished;
       backups.push(lines.filter(hasMessage('report')).length);
-      assert.equal(code, 0, stdout);
+      assert.deepEqual([code, seconds >= 12], [0, true], stdout);
     }
-    t.diagnostic(`at ${(await steady.readUsage()).toFixed(1)}, backups: ${backups.join()}`);
+    const usage = await steady.readUsage();
+    t.diagnostic(`at ${usage.toFixed(1)}, backups: ${backups.join()}`);
+    assert.ok(usage > 92 && usage < 96, `the file is at ${usage}`);
     assert.deepEqual(new Set(backups), new Set([0]));
   });
 });

@@ -1,14 +1,22 @@
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { describe, test } from 'node:test';
-import { floodUntilFull } from '../../support/etcd/nearly-full.ts';
+import { addHistory, floodUntilFull } from '../../support/etcd/nearly-full.ts';
 import { startNearlyFullMember } from '../../support/etcd/stay.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { hasMessage, isNearlyFullWarning } from '../../support/run/log-lines.ts';
 
+const isWatching = hasMessage('watching until the next check is due');
+const isQuiet = hasMessage('no run is needed');
+const isReport = hasMessage('report');
+
 describe('guard --stay', { concurrency: 2 }, () => {
-  test('a check ends at once below the threshold, and otherwise warns once and stays until it is due', async () => {
+  test('a check leaves a quiet etcd, and otherwise warns once and stays until it is due', async () => {
     await using etcd = await startNearlyFullMember();
-    const below = await runJob({ ...etcd.env, GUARD_QUOTA_USAGE: '0.9' }, { args: ['guard', '--stay=1h'] });
+    const below = await runJob(
+      { ...etcd.env, GUARD_QUOTA_USAGE: '0.9' },
+      { args: ['guard', '--stay=1h', '--every=500ms'] },
+    );
     assert.deepEqual([below.code, below.lines.length], [0, 1]);
 
     const { code, lines, seconds } = await runJob(etcd.env, {
@@ -18,13 +26,33 @@ describe('guard --stay', { concurrency: 2 }, () => {
     assert.ok(seconds >= 5);
   });
 
-  test('a check ends NOSPACE on a single member, and leaves when the file is small', async () => {
+  test('a check ends NOSPACE on a single member, and stays for the next one', async () => {
     await using etcd = await startNearlyFullMember();
     await using job = await startJob(etcd.env, { args: ['guard', '--stay=1h', '--every=1s'] });
-    await job.waitForLine(hasMessage('watching until the next check is due'));
-    await floodUntilFull(etcd.cluster);
-    const { code, report } = await job.finished;
-    assert.deepEqual([code, Object(report?.steps).disarm.status], [0, 'done']);
-    await etcd.cluster.etcdctl('put', 'a', 'b');
+    await job.waitForLine(isWatching);
+    for (const count of [1, 2]) {
+      const from = job.lines.length;
+      await floodUntilFull(etcd.cluster);
+      await job.waitForLine(() => {
+        const lines = job.lines.slice(from);
+        return lines.some(isReport) && lines.findLastIndex(isQuiet) > lines.findIndex(isReport);
+      });
+      await etcd.cluster.etcdctl('put', 'a', 'b');
+      assert.equal(job.lines.filter(isReport).length, count);
+    }
+  });
+
+  test('below the threshold, a check stays for a flood, but opens no store and posts nothing', async () => {
+    await using etcd = await startNearlyFullMember(0.3, 0.3);
+    await using job = await startJob(etcd.env, { args: ['guard', '--stay=1h'] });
+    await job.waitForLine(isQuiet);
+    await addHistory(etcd.cluster, 0.35);
+    await job.waitForLine(isWatching, 30_000);
+    job.kill('SIGTERM');
+    const { code, lines } = await job.finished;
+    assert.deepEqual(
+      [code, lines.length, etcd.hook.take(), existsSync(etcd.env.BACKUP_STORE)],
+      [143, 2, [], false],
+    );
   });
 });

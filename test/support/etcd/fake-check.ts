@@ -1,14 +1,22 @@
-import type { CheckResult, ProbeFacts } from '../../../src/guard/result.ts';
+import type { CheckResult, ProbedResult, ProbeFacts } from '../../../src/guard/result.ts';
 
-export type Check = CheckResult & ProbeFacts;
+export type CheckChanges = Partial<CheckResult & ProbeFacts>;
 
 /** The result of a guard's check that has found a file at this part of its quota, with the default threshold. */
-export const fakeCheck = (usage: number, changes: Partial<Check> = {}): Check => ({
+export const fakeCheck = (usage: number, changes: CheckChanges = {}): ProbedResult => ({
   kind: 'quiet',
   exitCode: 0,
-  clusterId: 'a',
-  usage,
-  isNearlyFull: usage >= 0.8,
-  blocksJobs: false,
   ...changes,
+  probe: {
+    clusterId: 'a',
+    at: 0,
+    revision: 1,
+    usage,
+    inUse: usage,
+    isAtNoSpace: usage >= 1,
+    isNearlyFull: usage >= 0.8,
+    isBusy: false,
+    blocksJobs: false,
+    ...changes,
+  },
 });
