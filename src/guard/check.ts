@@ -19,6 +19,7 @@ import {
 import {
   createNotice,
   type RescueStart,
+  toPauseNotice,
   toRescueNotice,
   toStillFullNotice,
   toWarningNotice,
@@ -172,7 +173,13 @@ async function actNearQuota(
   }
   if (kind === 'pause') {
     logFinding('info', 'no second run so soon', reason);
-    return { kind: 'assessed', exitCode: EXIT.ok };
+    // Without growth, the message of the last rescue has said it all.
+    const hasGrown = fullest.usage >= (seen.grownUsage ?? Infinity);
+    return {
+      kind: 'assessed',
+      exitCode: EXIT.ok,
+      ...(hasGrown && { notice: toPauseNotice(reason, config) }),
+    };
   }
   const notice = toWarningNotice({ reason, ...found }, fullest, config);
   return { kind: 'assessed', exitCode: EXIT.ok, reassessUsage, warning: found.warning, notice };

@@ -13,8 +13,10 @@ import type { RescueAssessment } from '../observe/assess.ts';
 export interface Notice extends Pick<Notification, 'summary' | 'nextStep' | 'codes' | 'report'> {
   /** The same in every check that finds this problem, whatever the sizes and times in its summary are. */
   key: string;
-  /** Whether it starts or ends an outage. It is then sent even if the last one had the same key. */
+  /** Whether it starts or ends an outage that one rescue could not end. It is then sent even if the last one had the same key. */
   isNew?: boolean;
+  /** Whether a rescue has made room. After that message, all other problems are new again. */
+  hasMadeRoom?: boolean;
 }
 
 const adviseOnUsage = (config: Config): string =>
@@ -40,6 +42,14 @@ export function toWarningNotice(
     nextStep ?? `Delete what is not needed, or ${RAISE_QUOTA}. ${adviseOnUsage(config)}`,
   );
 }
+
+/** For a file that grows again during GUARD_MIN_PAUSE. */
+export const toPauseNotice = (reason: string, config: Config): Notice =>
+  createNotice(
+    'pause',
+    withCode('quota-nearly-full', `etcd is filling up again, and the guard starts no run yet: ${reason}`),
+    `See whether live data or history fills it with ${formatUsageCommand(config)}.`,
+  );
 
 /** For NOSPACE, if another run would not help. */
 export function toStillFullNotice(
@@ -75,10 +85,12 @@ export async function toRescueNotice(report: Report, config: Config, start: Resc
       : ['run', level, exitCode, deleted.length > 0, ...lost, ...staysNearlyFull].join(' ');
   // etcd has no record of a run without a backup, so each check would take it for the first of its outage.
   const isRecorded = exitCode === EXIT.ok || exitCode === EXIT.partial;
+  const isOutageStart = wasFull ? start.isNewOutage && isRecorded : hasMetNoSpace(report);
   const why = wasFull ? 'etcd was full (NOSPACE)' : 'etcd was nearly full';
   return {
     key,
-    isNew: isDisarmed || (wasFull ? start.isNewOutage && isRecorded : hasMetNoSpace(report)),
+    isNew: isDisarmed ? wasFull && !start.isNewOutage : isOutageStart,
+    hasMadeRoom: isDisarmed || (exitCode === EXIT.ok && report.reclaimedBytes > 0),
     summary: `${why}, so the guard started a rescue. ${summary}`,
     nextStep:
       nextStep ?? `See whether live data or history has filled it with ${formatUsageCommand(config)}.`,

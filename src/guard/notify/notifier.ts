@@ -17,6 +17,8 @@ import type { Notice } from './notices.ts';
 const UNRECORDED_MINUTES = 10;
 /** For finding out whether a message is due. The ledger stays open longer, to take back a message that was not delivered. */
 const LEDGER_TIMEOUT_MS = 5_000;
+/** How many equal rescues of a day are posted before the pauses begin. */
+const PROMPT_RESCUES = 3;
 
 /** Sends the problems of `guard` to NOTIFY_WEBHOOK_URL: at once, and then less and less often. */
 export class GuardNotifier {
@@ -31,13 +33,14 @@ export class GuardNotifier {
   }
 
   async send(
-    { key, isNew = false, report, ...notice }: Notice,
+    { key, isNew = false, hasMadeRoom = false, report, ...notice }: Notice,
     configuration: Configuration,
     cluster: string | undefined,
     context: CommandContext,
   ): Promise<void> {
     const { sinks } = configuration.reporting;
     // A loop must not query the store, or a webhook that fails, at every check.
+    if (hasMadeRoom) this.#triedAt.clear();
     if (!isNew && performance.now() - (this.#triedAt.get(key) ?? -Infinity) < MINUTE_MS) return;
     this.#triedAt.set(key, performance.now());
     const deliver = async (): Promise<boolean> => {
@@ -46,8 +49,7 @@ export class GuardNotifier {
       for (const warning of failures) logWarning(this.#log, warning);
       return failures.length === 0;
     };
-    const subject = [sinks.webhook?.url.href, cluster, key];
-    const id = createHash('sha256').update(JSON.stringify(subject)).digest('hex').slice(0, 16);
+    const subject = { channel: [sinks.webhook?.url.href, cluster], key, isNew, hasMadeRoom };
     // After a signal there is no time for a ledger, and no further check.
     if (context.signal.aborted) {
       await deliver();
@@ -55,21 +57,23 @@ export class GuardNotifier {
     }
     for (const open of [...listLedgers(configuration, context.env), ...this.#memory]) {
       try {
-        return await deliverIfDue(open, { id, isNew }, deliver, context.signal);
+        return await deliverIfDue(open, subject, deliver, context.signal);
       } catch (error) {
         if (isBug(error)) throw error;
         this.#log.debug({ reason: formatError(error) }, 'notification not recorded');
       }
     }
-    if (isNew || new Date().getUTCMinutes() < UNRECORDED_MINUTES) await deliver();
+    if (isNew || hasMadeRoom || new Date().getUTCMinutes() < UNRECORDED_MINUTES) await deliver();
     else this.#log.warn('notification postponed to the next hour: neither the store nor etcd can record it');
   }
 }
 
+type Subject = Pick<Notice, 'key' | 'isNew' | 'hasMadeRoom'> & { channel: (string | undefined)[] };
+
 /** @throws if the ledger does not work. Nothing was sent then */
 async function deliverIfDue(
   open: OpenLedger,
-  { id, isNew }: { id: string; isNew: boolean },
+  subject: Subject,
   deliver: () => Promise<boolean>,
   shutdown: AbortSignal,
 ): Promise<void> {
@@ -77,34 +81,46 @@ async function deliverIfDue(
   const timer = setTimeout(() => slow.abort(new Error('timeout')), LEDGER_TIMEOUT_MS).unref();
   const end = AbortSignal.timeout(2 * LEDGER_TIMEOUT_MS + NOTIFY_TIMEOUT_MS);
   using ledger = await open(AbortSignal.any([shutdown, slow.signal, end]));
-  const { name, isDue, expired } = planEntry(await ledger.list(), id, new Date());
-  if (!isDue && !isNew) return;
-  if (!(await ledger.add(name)) && !isNew) return;
+  const { name, marker, isDue, expired } = planEntry(await ledger.list(), subject, new Date());
+  if (!isDue) return;
+  // Every guard finds a problem, but only one has started a rescue.
+  if (!(await ledger.add(name)) && !subject.isNew && !subject.hasMadeRoom) return;
   clearTimeout(timer);
-  const obsolete = (await deliver()) ? expired : [name];
+  const isDelivered = await deliver();
+  if (isDelivered && subject.hasMadeRoom) await ledger.add(marker).catch(() => undefined);
   // A store may forbid deletions. Expired entries do not count.
-  for (const entry of obsolete) await ledger.remove(entry).catch(() => undefined);
+  for (const entry of isDelivered ? expired : [name]) await ledger.remove(entry).catch(() => undefined);
 }
 
 /**
- * Decides whether a problem is due. The pause is an hour, doubled for each further message of the last day.
- * @param entries `ID-MINUTE` for each message that was sent
+ * Decides whether a message is due. The pause is an hour, doubled for each further message of the last day. Only a rescue that was
+ * posted makes other problems new again, so the pauses between those messages also limit all others during a flood.
+ * @param entries `ID-MINUTE` for each message that was sent, and for each marker of a rescue
  * @returns the entry to add if it is sent. Guards that check in the same minute get the same one, and only one can add it
  */
 export function planEntry(
   entries: readonly string[],
-  id: string,
+  { channel, key, isNew = false, hasMadeRoom = false }: Subject,
   now: Date,
-): { name: string; isDue: boolean; expired: string[] } {
+): { name: string; marker: string; isDue: boolean; expired: string[] } {
+  const toId = (...parts: string[]): string =>
+    createHash('sha256')
+      .update(JSON.stringify([...channel, ...parts]))
+      .digest('hex')
+      .slice(0, 16);
+  const list = (id: string): string[] => entries.filter((entry) => entry.startsWith(`${id}-`));
+  const id = toId(key, ...(hasMadeRoom ? [] : list(toId()).toSorted().slice(-1)));
+  const minute = Math.floor(now.getTime() / MINUTE_MS);
   // The absolute value keeps a clock that was ahead from silencing the guard.
   const getAge = (entry: string): number => Math.abs(now.getTime() - Number(entry.split('-')[1]) * MINUTE_MS);
-  const ages = entries
-    .filter((entry) => entry.startsWith(`${id}-`))
+  const ages = list(id)
     .map(getAge)
     .filter((age) => age < DAY_MS);
+  const doublings = ages.length - (hasMadeRoom ? PROMPT_RESCUES : 1);
   return {
-    name: `${id}-${Math.floor(now.getTime() / MINUTE_MS)}`,
-    isDue: Math.min(...ages) >= HOUR_MS * 2 ** (ages.length - 1),
+    name: `${id}-${minute}`,
+    marker: `${toId()}-${minute}`,
+    isDue: isNew || doublings < 0 || Math.min(...ages) >= HOUR_MS * 2 ** doublings,
     expired: entries.filter((entry) => getAge(entry) >= DAY_MS),
   };
 }

@@ -5,6 +5,8 @@ import { addHistory, floodUntilFull } from '../../support/etcd/nearly-full.ts';
 import { startNearlyFullMember } from '../../support/etcd/stay.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { hasMessage, isNearlyFullWarning } from '../../support/run/log-lines.ts';
+import type { Payload } from '../../support/run/webhook.ts';
+import { waitUntil } from '../../support/util/wait.ts';
 
 const isWatching = hasMessage('watching until the next check is due');
 const isQuiet = hasMessage('no run is needed');
@@ -26,12 +28,21 @@ describe('guard --stay', { concurrency: 2 }, () => {
     assert.ok(seconds >= 5);
   });
 
-  test('a check ends NOSPACE on a single member, and stays for the next one', async () => {
+  test('a check ends NOSPACE on a single member, and stays for the next one, of which the chat hears again', async () => {
     await using etcd = await startNearlyFullMember();
     await using job = await startJob(etcd.env, { args: ['guard', '--stay=1h', '--every=1s'] });
     await job.waitForLine(isWatching);
     for (const count of [1, 2]) {
       const from = job.lines.length;
+      const messages: Payload[] = [];
+      if (count === 2) {
+        await addHistory(etcd.cluster, 0.81);
+        await waitUntil('a warning after the rescue', () => messages.push(...etcd.hook.take()) > 0);
+        assert.deepEqual(
+          messages.map(({ report }) => report?.['errorCode']),
+          ['quota-nearly-full'],
+        );
+      }
       await floodUntilFull(etcd.cluster);
       await job.waitForLine(() => {
         const lines = job.lines.slice(from);
@@ -39,6 +50,7 @@ describe('guard --stay', { concurrency: 2 }, () => {
       });
       await etcd.cluster.etcdctl('put', 'a', 'b');
       assert.equal(job.lines.filter(isReport).length, count);
+      etcd.hook.take();
     }
   });
 

@@ -243,14 +243,32 @@ test('a problem that the guard finds for a week is sent at once, and then a few 
   let entries: string[] = [];
   const hours: number[] = [];
   for (let minute = 0; minute < 7 * 24 * 60; minute += 10) {
-    const { name, isDue, expired } = planEntry(entries, 'a', new Date(minute * 60_000));
+    const { name, isDue, expired } = planEntry(entries, { channel: [], key: 'a' }, new Date(minute * 60_000));
     if (!isDue) continue;
     entries = [...entries.filter((entry) => !expired.includes(entry)), name];
     hours.push(minute / 60);
   }
   assert.deepEqual(hours.slice(0, 5), [0, 1, 3, 7, 15]);
   assert.ok(hours.length <= 7 * 5 && entries.length <= 5, hours.join());
-  assert.ok(planEntry(['a-0'], 'b', new Date(0)).isDue, 'another problem is sent at once');
+  const end = new Date((hours.at(-1) ?? 0) * 3_600_000);
+  assert.ok(planEntry(entries, { channel: [], key: 'b' }, end).isDue, 'another problem is sent at once');
+});
+
+test('in a flood of a day, the warnings follow each rescue that is posted, and the pauses between those grow', () => {
+  const entries: string[] = [];
+  const sent: Record<string, number[]> = { 80: [], 90: [], 97: [], rescue: [] };
+  for (let minute = 0; minute < 24 * 60; minute += 4)
+    for (const [key, minutes] of Object.entries(sent)) {
+      const hasMadeRoom = key === 'rescue';
+      const now = new Date(Date.UTC(2027, 0, 1, 0, minute));
+      const { name, marker, isDue } = planEntry(entries, { channel: [], key, hasMadeRoom }, now);
+      if (!isDue) continue;
+      entries.push(name, ...(hasMadeRoom ? [marker] : []));
+      minutes.push(minute);
+    }
+  assert.deepEqual(sent['rescue'], [0, 4, 8, 68, 188, 428, 908]);
+  assert.deepEqual(sent['97']?.slice(0, 6), [0, 4, 8, 12, 72, 132]);
+  assert.ok(Object.values(sent).flat().length < 70);
 });
 
 /** Writes the textfile. Returns the error message, or undefined on success. */
