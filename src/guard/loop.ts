@@ -31,6 +31,7 @@ export async function runGuard(args: GuardArguments, given: CommandContext): Pro
   const env = Object.fromEntries(
     Object.entries(given.env).filter(([name]) => !name.startsWith('BACKUP_COPY_')),
   );
+  let context = { ...given, env };
   let configuration = readConfiguration(env);
   const log = createLog(configuration.reporting, given);
   const mode = chooseMode(args, configuration);
@@ -38,12 +39,9 @@ export async function runGuard(args: GuardArguments, given: CommandContext): Pro
   let state = createState(mode, stayMs, computeTimeLeft(stayMs, job, new Date()), performance.now());
   if (mode === 'loop') log.info({ everyMs }, 'looking until a signal comes');
 
-  for (let count = 0; !signal.aborted; count += 1) {
+  while (!signal.aborted) {
     const { isWatching: wasWatching } = state;
     const startedAt = performance.now();
-    // kubeadm renews certificates, and the new keys are secrets too.
-    if (count > 0) configuration = readConfiguration(env);
-    const context = { ...given, env, ...(count > 0 && { redactor: createEnvironmentRedactor(env) }) };
     try {
       if (!configuration.ok) throw configuration.error;
       const result = await checkAndAct(configuration, { ...reporter, context, log, job, state });
@@ -63,11 +61,16 @@ export async function runGuard(args: GuardArguments, given: CommandContext): Pro
     if (mode === 'once' || (mode === 'stay' && !mustStay(state, now))) return state.exitCode;
     if (mode === 'stay' && state.isWatching && !wasWatching)
       log.info({ everyMs }, 'watching until the next check is due');
-    // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
-    if (mode === 'loop' || state.isWatching) collectGarbage();
     const probedAt = Math.max(startedAt, state.probe?.at ?? 0);
     const pauseMs = mode === 'loop' ? everyMs : computePause(state, everyMs, now - probedAt);
+    const isLasting = mode === 'loop' || state.isWatching; // the second probe of a quiet etcd stays cheap
+    // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
+    if (isLasting) collectGarbage();
     await pause(pauseMs, signal).catch(() => undefined); // only the signal ends it
+    if (!isLasting) continue;
+    // kubeadm renews certificates, and the new keys are secrets too.
+    configuration = readConfiguration(env);
+    context = { ...context, redactor: createEnvironmentRedactor(env) };
   }
   return toExitCode(signal.reason);
 }

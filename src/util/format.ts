@@ -56,10 +56,8 @@ export function formatWhen(time: string, now = new Date()): string {
 /** Formats a time in UTC without its seconds: `2026-11-22 02:17`. */
 export const formatMinute = (at: Date): string => formatTime(at).slice(0, 16);
 
-const NUMBER = new Intl.NumberFormat('en-GB');
-
-/** Formats a count: `12,300`. */
-export const formatCount = (count: number): string => NUMBER.format(count);
+/** Formats a count: `12,300`. A shared Intl.NumberFormat would load the locale at every start. */
+export const formatCount = (count: number): string => count.toLocaleString('en-GB');
 
 /** Formats a number of things: `1 backup`, `30 backups`. */
 export const pluralize = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
