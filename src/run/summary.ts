@@ -124,13 +124,15 @@ export function addProgress(report: RunFacts, state: RunState): RunFacts['steps'
 
 function describeWork(report: RunFacts, unfinished: Unfinished): string {
   const { outcome, steps, backup, copy, deleted = [], reclaimedBytes } = report;
-  const objects = deleted.reduce((sum, { count }) => sum + count, 0);
+  const objects = deleted.reduce((total, { count }) => total + count, 0);
+  const files = report.members.filter(({ defragmented }) => defragmented).length;
+  const sum = files > 1 ? ` (the sum of ${files} members)` : '';
   const work = joinWords([
     ...STEP_NAMES.flatMap(
       (step) => (steps[step].status === 'done' ? VERBS[step]?.[1] : unfinished[step]) ?? [],
     ),
     ...(objects > 0 ? [`deleted ${pluralize(objects, 'expendable object')}`] : []),
-    ...(reclaimedBytes > 0 ? [`reclaimed ${formatBytes(reclaimedBytes)}`] : []),
+    ...(reclaimedBytes > 0 ? [`reclaimed ${formatBytes(reclaimedBytes)}${sum}`] : []),
     ...(copy?.status === 'done' ? ['copied the backup'] : []),
   ]);
   if (backup === undefined) return work === '' ? 'took no backup' : `${work} without a backup`;

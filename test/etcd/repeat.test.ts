@@ -37,7 +37,7 @@ describe('if NOSPACE begins during a run', { concurrency: 2 }, () => {
       fillWithLiveData(cluster),
     );
     assert.deepEqual([code, isFull, repeats, messages.length], [5, true, 1, 1]);
-    assertMentions(messages[0]?.text, 'Delete what is not needed', 'Then start a run');
+    assertMentions(messages[0]?.text, 'Delete what is not needed', 'MiB of configmaps', 'Then start a run');
   });
 
   test('the run repeats nothing with ALARM_DISARM=false, and the chat hears of the outage', async () => {

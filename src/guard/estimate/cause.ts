@@ -1,6 +1,6 @@
 import type { Config } from '../../config/config.ts';
 import type { RewrittenKey } from '../../etcd/recent-writes.ts';
-import { formatUsageCommand } from '../../run/plan/quota.ts';
+import { formatUsageCommand, IN_A_JOB } from '../../run/plan/quota.ts';
 import { toResourcePath } from '../../util/etcd-keys.ts';
 import { escapeControls, formatBytes, pluralize } from '../../util/format.ts';
 import type { Space } from './space.ts';
@@ -34,7 +34,7 @@ export const adviseOnWriter = (isKubernetes: boolean): string =>
   'Stop the client that writes these keys, and delete no objects. ' +
   (isKubernetes
     ? 'kube-apiserver then compacts the history within ten minutes.'
-    : 'Then start a run with COMPACTION_RETENTION=0, which removes all history.');
+    : `Then start a run with COMPACTION_RETENTION=0, which removes all history ${IN_A_JOB}.`);
 
 const adviseOnMeasuring = (config: Config): string =>
   `Before you delete objects or stop a client, ${config.backup.enabled ? 'take a new backup, and ' : ''}` +

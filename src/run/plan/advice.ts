@@ -1,9 +1,16 @@
-import { getTotalBytes, isMostlyLeases, LEASES_ADVICE, type Usage } from '../../bolt/usage/usage.ts';
+import {
+  getTotalBytes,
+  isMostlyLeases,
+  LEASES_ADVICE,
+  listGroups,
+  OTHER,
+  type Usage,
+} from '../../bolt/usage/usage.ts';
 import type { Code } from '../../codes.ts';
 import type { Config } from '../../config/config.ts';
 import { isAtNoSpace } from '../../etcd/alarms.ts';
 import type { ClusterStatus } from '../../etcd/types.ts';
-import { formatMebibytes, formatPercent, pluralize } from '../../util/format.ts';
+import { escapeControls, formatMebibytes, formatPercent, pluralize } from '../../util/format.ts';
 import { explainLaterShortening, getKubeApiserverWindow } from './compact.ts';
 import type { Policy } from './decision.ts';
 import { estimateKeptDeletions } from './history.ts';
@@ -15,6 +22,7 @@ import {
   findFullestMember,
   formatUsageCommand,
   type FullestMember,
+  IN_A_JOB,
   isTooFullToDisarm,
   NEARLY_FULL_USAGE,
   TARGET_USAGE,
@@ -49,7 +57,7 @@ export function adviseOnKeptHistory(
 }
 
 const formatAdvice = (history: string, variable: string, settings: string): string =>
-  `A run keeps ${history}, because ${variable} is false. If that may be why etcd stays full, start a run with ${settings}`;
+  `A run keeps ${history}, because ${variable} is false. If that may be why etcd stays full, start a run with ${settings} ${IN_A_JOB}`;
 
 /** Says what a run would do if a setting turns the defragmentation off; undefined if none does. */
 export function explainDisabledDefrag(
@@ -81,7 +89,7 @@ const NO_DEFRAG = 'Do not run etcdctl defrag, which can grow the file';
 export const explainDeletion = ({ compactRevKey }: ClusterStatus): string =>
   compactRevKey.kind === 'known'
     ? 'Deleted objects take space until kube-apiserver compacts them: if you delete any, wait ten minutes before the next run'
-    : 'Deleted objects take space until they are compacted: a run with COMPACTION_RETENTION=0 removes all history';
+    : `Deleted objects take space until they are compacted: a run with COMPACTION_RETENTION=0 removes all history ${IN_A_JOB}`;
 
 /**
  * The advice for a run that has come too early after a deletion; undefined if deleted objects are not why the file stays large.
@@ -100,7 +108,7 @@ export function adviseOnRecentDeletion(
   const step =
     cluster.compactRevKey.kind === 'known'
       ? `Wait ten minutes for kube-apiserver's compaction, and start another run. If clients replace that much all the time, ${adviseOnQuota(config)}`
-      : 'Start a run with COMPACTION_RETENTION=0, which removes all history';
+      : `Start a run with COMPACTION_RETENTION=0, which removes all history ${IN_A_JOB}`;
   const settings = listSettingAdvice(cluster, config);
   return [`Objects that are already gone still take about ${formatMebibytes(kept)}`, step, ...settings].join(
     '. ',
@@ -209,7 +217,24 @@ export function adviseOnSpace(
   // Without a count, removing the history comes first: it shows whether anything has to be deleted.
   const kept = usage === undefined && adviseOnKeptHistory(cluster, config);
   if (kept) return `Do not delete anything yet. ${kept}`;
-  return adviseOnHistory(config, usage, excess) ?? `Delete what is not needed, or ${adviseOnQuota(config)}`;
+  return (
+    adviseOnHistory(config, usage, excess) ??
+    `Delete what is not needed${describeLargest(usage)}, or ${adviseOnQuota(config)}`
+  );
+}
+
+/** The resource or prefix, and the namespace, with the most live data; empty without a count. */
+function describeLargest(usage: Usage | undefined): string {
+  const [group] = usage ? listGroups(usage).toSorted((a, b) => b.liveBytes - a.liveBytes) : [];
+  if (!usage || !group || group.resource === OTHER) return '';
+  const main = usage.namespaces.find(
+    ({ namespace, liveBytes }) =>
+      namespace !== '' && namespace !== OTHER && liveBytes > usage.total.liveBytes / 3,
+  );
+  const namespace = main ? `, and ${formatMebibytes(main.liveBytes)} in the namespace ${main.namespace}` : '';
+  return escapeControls(
+    ` (the backup has ${formatMebibytes(group.liveBytes)} of ${group.resource}${namespace})`,
+  );
 }
 
 /** Undefined unless history is what fills the database. */

@@ -107,6 +107,9 @@ export const adviseOnQuota = ({ quotaBytes, etcd }: Pick<Config, 'quotaBytes' | 
     ? RAISE_QUOTA
     : `${RAISE_QUOTA} and ${QUOTA_SETTING} with it`;
 
+/** Follows the advice to start a run with a variable, because `kubectl create job` takes none. */
+export const IN_A_JOB = '(for a Job, use kubectl set env: see "Start a run" in the manual)';
+
 /** NOSPACE survives a deletion and a new quota. */
 export const THEN_DISARM = 'Then start a run, which disarms NOSPACE';
 
