@@ -354,7 +354,7 @@ guard:
   # -- Start a run if etcd is nearly full. A second CronJob checks the quota usage. Within 24 hours of a defragmentation, it usually
   # only compacts or warns. Requires `compaction` or `defrag`. Without `defrag`, it starts no run before NOSPACE.
   enabled: true
-  # -- Cron schedule of the checks. If empty, every ten minutes. While etcd is nearly full, a check stays until the next one is due, unless it mounts a ReadWriteOnce PVC.
+  # -- Cron schedule of the checks. If empty, every ten minutes. If etcd is nearly full or is filling up, a check stays until the next one is due, unless it mounts a ReadWriteOnce PVC.
   # As a rough estimate, Kubernetes writes 120 kB to etcd for each
   # check, depending on its version and your values. Compaction removes nearly all of it. Each check mounts the PVC, if there is
   # one. If that is slow or costs money, check less often.

@@ -6,6 +6,7 @@
 {{- /*
 A check has a run's requests: a LimitRange can require them, and without a CPU request a rescue times out on a busy node. Checks
 that cannot start pile up until their deadline, and with a system priority they would preempt other pods for these requests.
+Without that priority, kubelet can evict a rescue under memory or disk pressure, which loses no data.
 With guard.requests, the operator chooses the requests instead, and the priority stays.
 */}}
 {{- if .Values.guard.requests }}

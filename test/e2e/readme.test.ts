@@ -11,6 +11,7 @@ import { assertMentions } from '../support/util/mentions.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { IMAGE } from './images.ts';
 import { openShell } from './plugin.ts';
+import { waitForJob } from './release.ts';
 
 /** Types the commands of the README, and those for a failed run. Only the image, etcd's address and Job names are replaced. */
 
@@ -59,6 +60,15 @@ test('helm and plain kubectl install the chart, start a run, and lead from a fai
   await chmod(store, 0o700);
   await follow('helm test');
   assert.equal(parseResult(await type(startRun.replaceAll('manual-1', 'manual-2'))).exitCode, 0);
+
+  // The way that the advice to start a run with a variable names.
+  const create = 'kubectl -n kube-system create job --from=cronjob/etcd-upkeep manual-2';
+  await type(findCommands('docs/operations.md', create).replace('manual-2', 'manual-3'));
+  await waitForJob(node, 'manual-3');
+  const log = await type('kubectl -n kube-system logs job/manual-3');
+  const report = JSON.parse(log.trim().split('\n').at(-1) ?? '');
+  assert.deepEqual([report.exitCode, report.steps.compact.status], [0, 'done'], log);
+  assert.partialDeepStrictEqual(report.compaction, { window: 0, windowFrom: 'COMPACTION_RETENTION' });
 });
 
 test('against a plain etcd, the dry run changes nothing, and the next command takes a backup', async () => {

@@ -7,7 +7,8 @@ import { formatMebibytes } from '../../util/format.ts';
 
 // The 24-hour rule. kube-apiserver's compaction frees pages every five minutes, and new writes reuse them. So a defragmented file
 // soon has its old size again, and another pause on the same day must free much more than those pages. The rule withholds only
-// the pause: a compaction lets a burst reuse pages too.
+// the pause: a compaction lets a burst reuse pages too. A defragmentation at NOSPACE has no record, nor normally one with less
+// than 32 MiB in use, so those do not count.
 
 /** A steady file varies by less than this part of its quota. */
 const GROWTH = 0.02;
