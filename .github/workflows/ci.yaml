@@ -51,6 +51,7 @@ jobs:
           - e2e-k3s
           - e2e-kubeadm
           - e2e-kubeadm-burst
+          - e2e-kubeadm-flood
           - e2e-kubeadm-outages
           - e2e-kubeadm-stores
           - e2e-operations

@@ -62,6 +62,23 @@ export async function startSmallQuota(stack: AsyncDisposableStack, values: objec
     return Math.round((performance.now() - began) / 1000);
   }
 
+  /** Writes this much per minute, whatever etcd refuses. @returns the seconds of each outage */
+  async function keepFlooding(percent: number, minutes: number): Promise<number[]> {
+    const pauseMs = 250;
+    const bytes = Math.round((percent / 100) * QUOTA * (pauseMs / MINUTE_MS));
+    const gaps: number[] = [];
+    let writtenAt = performance.now();
+    const noteGap = (): void => {
+      const seconds = Math.round((performance.now() - writtenAt) / 1000);
+      if (seconds >= 2) gaps.push(seconds);
+      writtenAt = performance.now();
+    };
+    for (const end = writtenAt + minutes * MINUTE_MS; performance.now() < end;)
+      await Promise.all([put(bytes).then(noteGap, () => undefined), sleep(pauseMs)]);
+    noteGap();
+    return gaps;
+  }
+
   /** Finds the pod of a check that has said that it stays. */
   async function findWatchingCheck(): Promise<string | undefined> {
     const selectors = [
@@ -84,5 +101,5 @@ export async function startSmallQuota(stack: AsyncDisposableStack, values: objec
     return pod ?? assert.fail();
   }
 
-  return { first, plane, kube, readUsage, addLiveData, write, flood, waitForWatchingCheck };
+  return { first, plane, kube, readUsage, addLiveData, write, flood, keepFlooding, waitForWatchingCheck };
 }

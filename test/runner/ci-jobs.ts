@@ -9,6 +9,7 @@ export const PARTS = {
   'e2e-k3s': 'test/e2e/k3s*',
   'e2e-kubeadm': 'test/e2e/kubeadm.long.test.ts',
   'e2e-kubeadm-burst': 'test/e2e/kubeadm-{burst,stay}*',
+  'e2e-kubeadm-flood': 'test/e2e/kubeadm-flood*',
   'e2e-kubeadm-outages': 'test/e2e/kubeadm-{advice,pause,power-cut}*',
   'e2e-kubeadm-stores': 'test/e2e/kubeadm-*',
   'e2e-operations': 'test/e2e/{advice,full-database,plugin,troubleshooting}*',
