@@ -138,5 +138,8 @@ describe('a manifest without its data file', () => {
 test('pruning an unused store finds nothing', async () => {
   await using scratch = await scratchFolder('prune');
   const empty = { remove: [], kept: 0, held: [], rescues: [], future: [], ignored: [], left: 0, stale: [] };
-  assert.deepEqual(await findOutdatedBackups(createCountingStore(scratch), { last: 1 }), empty);
+  assert.deepEqual(await findOutdatedBackups(createCountingStore(scratch), { last: 1 }), {
+    ...empty,
+    hasScheduled: false,
+  });
 });

@@ -77,7 +77,7 @@ export class RetentionFixture {
     const directory = join(this.root, node, CLUSTER.name);
     mkdirSync(directory, { recursive: true });
     const alarms = this.isFull ? [{ memberId: '1', type: 'NOSPACE' }] : [];
-    const cluster = { alarms, leaderId: '1', hashes: { kind: 'agreed' }, ...this.status };
+    const cluster = { members: [], alarms, leaderId: '1', hashes: { kind: 'agreed' }, ...this.status };
     const config = this.config(node);
     const recorder = new RunRecorder('0.0.0', new Date(), partial(log));
     const context = { log, recorder, signal: neverAbort(), isRescue: kind.rescue === true };
