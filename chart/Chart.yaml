@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.6.1
-appVersion: 0.6.1
+version: 0.6.2
+appVersion: 0.6.2
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/no.owner/etcd-upkeep
@@ -20,60 +20,48 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: added
-      description: While etcd is nearly full, the guard's check stays until the next one is due. It stops bursts, and ends NOSPACE without the static pod.
+      description: The metric `etcd_upkeep_store_limited` and the alert `EtcdUpkeepStoreLimited` show a disk that has no room for all backups.
     - kind: added
-      description: "`status` and `check` report backups that are overdue, lost or unusable, and an open loss alarm."
-    - kind: added
-      description: The chat is notified if a store has lost all its backups, or has no room for all that the rules keep.
-    - kind: added
-      description: "`backup.evictionThreshold` sets kubelet's threshold. The presets of k3s and RKE2 set 5 %."
-    - kind: added
-      description: The chart's runs wait up to two minutes for an absent voting member.
+      description: A check of the guard also stays after a rescue, and if etcd grows fast enough to be full before the next check.
     - kind: changed
-      description: On a nearly full disk of kubelet or etcd, a backup replaces the oldest ones, instead of failing.
+      description: A nearly full disk of kubelet or etcd stops the store from growing. A verified backup replaces at most one, of the finest rule.
     - kind: changed
-      description: A run checks the disk of a data directory that belongs to another user, and `check` says why it cannot use a directory.
+      description: "`status` needs an action, and `check` warns, if backups are on and there is none."
     - kind: changed
-      description: Under the 24-hour rule, a check that stays and `guard --every` compact only after they have seen the file grow.
+      description: With `backup.schedule`, a backup is overdue by that schedule.
     - kind: changed
-      description: If NOSPACE begins during a run, the run repeats its steps under the same lock, and writes one report.
+      description: A step that has nothing to do is skipped with a warning, also during an upgrade of etcd, or if a member joins.
     - kind: changed
-      description: "`fleet` calls an overdue cluster `stale` without `--max-age`. It reads one manifest per cluster."
+      description: After a rescue, the chat is notified again at 80, 90 and 97 % of the quota. Equal rescues are posted less often after the third of a day.
     - kind: changed
-      description: The chart refuses an upgrade in which one retention rule turns off another that reaches further back.
+      description: Chat messages point to `etcd-upkeep help CODE`. Advice names `kubectl set env`, and the largest resource and namespace.
     - kind: changed
-      description: The image has Node 26, and the npm package requires it.
+      description: The installation guide builds the chart's default image name, and pins an imported image.
+    - kind: changed
+      description: The drill and Compose use etcd 3.7.5.
     - kind: fixed
-      description: After a compaction, a member that had lost writes was not reported, and could be backed up as verified.
+      description: On a nearly full disk, a write loop, one large backup, hourly backups or failing runs could delete weeks of backups.
     - kind: fixed
-      description: If HashKV failed or was slow, a run could ignore a member that differed, and prune.
+      description: A member that differed and was ahead was backed up as verified, and the manual advised replacing the good members.
     - kind: fixed
-      description: "`restore` called a database intact that had lost pages, and a run could back it up."
+      description: "`restore --join` refused such a member because of its higher revision."
     - kind: fixed
-      description: kubelet's threshold could stop a rescue, and every later backup.
+      description: Mixed minor versions of etcd, or an enabled downgrade, kept a rescue from ending NOSPACE.
     - kind: fixed
-      description: Two rescue backups could fill a store, and stop every later backup.
+      description: A check of the guard left during a flood, and one with little time left started no run.
     - kind: fixed
-      description: A run could delete the temporary file of a running `copy`.
+      description: "`status` and `check` counted backups on nodes that had been deleted."
     - kind: fixed
-      description: At NOSPACE, a run risked the other members' disks even if it could not end the outage.
+      description: "`fleet`, `drill` and `fetch` sent to the heartbeat and the other sinks of the service or the node script."
     - kind: fixed
-      description: If the repeated steps failed, the report lost the first backup, and claimed that NOSPACE was disarmed.
-    - kind: fixed
-      description: A run kept waiting for `DEFRAG_WAIT` after NOSPACE had begun.
-    - kind: fixed
-      description: The amount to delete at NOSPACE included the history of an earlier flood.
-    - kind: fixed
-      description: With node disks, `status` missed the backups of the other nodes.
+      description: On a disk at its reserve, a run deleted the temporary file of a running `copy`.
     - kind: security
-      description: By default, the chart and the node script do not pull an image below `localhost/`.
+      description: "`--identity` sends the age key through `kubectl exec` into the pod's memory, so it never reaches etcd."
     - kind: security
-      description: No message or link leads to a GitHub name that anyone could register. The loss alarm advised running a script from there.
-    - kind: security
-      description: The installation guide checks the age key without copying it into the cluster.
+      description: Compose, `docker-run.sh` and the fleet's workflow never pull an image below `localhost/`.
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: localhost/etcd-upkeep/etcd-upkeep:0.6.1
+      image: localhost/etcd-upkeep/etcd-upkeep:0.6.2
       platforms:
         - linux/amd64
         - linux/arm64
