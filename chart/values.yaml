@@ -782,7 +782,7 @@ securityContext:
   capabilities:
     drop:
       - ALL
-# -- Resources of a run. For a database of 8 GiB or more, raise the memory limit to 512Mi. A CPU limit only slows the run down.
+# -- Resources of a run. For a database of more than 8 GiB, raise the memory limit to 512Mi. A CPU limit only slows the run down.
 resources:
   requests:
     cpu: 100m
