@@ -56,7 +56,7 @@ export const CODE_GROUPS = {
     'member-address-unusable': ['The URL that a member advertises cannot be used from here, as on kOps and k0s.', 'Use a [preset](install.md#presets), or add its URL to the endpoints.'],
     'member-of-other-cluster': ['A member lost its data and started a new cluster.', `[Replace it]${REPLACE}.`],
     'etcd-version-unsafe': ['This version of etcd is too old, or can lose data in a defragmentation.', 'Upgrade etcd. Backups still work. `DEFRAG_ENABLED=false` skips the defragmentation, so the file never shrinks.'],
-    'etcd-upgrade-unfinished': ['The members run different minor versions, or a downgrade is enabled.', 'Finish or cancel the upgrade or downgrade.'],
+    'etcd-upgrade-unfinished': ['The members run different minor versions, or a downgrade is enabled.', 'Finish or cancel the upgrade or downgrade. Until then, runs defragment only at NOSPACE.'],
     'etcd-disk-unknown': ['The free space of `ETCD_DATA_DIR` cannot be read.', "Set `etcd.dataDir` to etcd's [data directory](install.md#the-data-directory) on the node, or unset it."],
     'defrag-failed': ['A defragmentation failed, or its result is unknown.', `Check whether [kubelet killed etcd]${LONG_DEFRAGMENTATION}, and [for a leftover file](troubleshooting.md#not-enough-disk-space).`],
     'member-slow': ['A compaction or defragmentation took too long.', 'Check the disk, or raise `COMPACTION_TIMEOUT` or `DEFRAG_TIMEOUT`.'],
