@@ -118,10 +118,15 @@ export async function putCallingObjects(etcd: Cluster, listeners: Listeners): Pr
       },
     ],
   });
-  // kube-apiserver 1.37 reads only this.
+  // kube-apiserver 1.37 reads only the EndpointSlice.
+  const metadata = {
+    name: 'proxied',
+    namespace: NAMESPACE,
+    labels: { 'kubernetes.io/service-name': 'proxied' },
+  };
   await put(`endpointslices/${NAMESPACE}/proxied`, {
     ...object('discovery.k8s.io/v1', 'EndpointSlice', 'proxied'),
-    metadata: { name: 'proxied', namespace: NAMESPACE, labels: { 'kubernetes.io/service-name': 'proxied' } },
+    metadata,
     addressType: 'IPv4',
     endpoints: [{ addresses: [ADDRESS], targetRef: { kind: 'Pod', namespace: NAMESPACE, name: 'pod' } }],
     ports: [{ name: '', port: port('proxy to a Service') }],
