@@ -8,9 +8,9 @@ import { createLog, type Logger, logWarning } from '../log.ts';
 import { findStoreRisk } from '../repository/node-directory.ts';
 import { findEarlierBackups } from '../repository/previous-store.ts';
 import { sendHeartbeat } from '../sinks/heartbeat.ts';
-import { SINK_TIMEOUT_MS, trySink } from '../sinks/send.ts';
 import { sendMetrics } from '../sinks/metrics.ts';
 import { notify } from '../sinks/notify.ts';
+import { SINK_TIMEOUT_MS, trySink } from '../sinks/send.ts';
 import { createMonotonicClock, withAbort } from '../util/async.ts';
 import type { RunContext } from './context.ts';
 import { BACKUP_METRICS, RUN_METRICS } from './metrics.ts';
@@ -22,6 +22,11 @@ import { RunView } from './view.ts';
 
 /** The names under which each command reports. */
 const RUN_REPORTER = { command: 'run', job: 'etcd-upkeep', metrics: RUN_METRICS, heartbeat: 'HEARTBEAT_URL' };
+/** A rescue never replaces a backup, so its 0 would end the alert of a disk that is still full. */
+const RESCUE_REPORTER = {
+  ...RUN_REPORTER,
+  metrics: RUN_METRICS.filter(({ name }) => name !== 'store_limited'),
+};
 const BACKUP_REPORTER = {
   command: 'backup',
   job: 'etcd-upkeep-backup',
@@ -65,7 +70,7 @@ export async function runAndReport(
   const finishedAt = clock();
   const readReport = (): Report => buildReport(recorder.state, finishedAt, redactor.data);
   const sent = readReport();
-  const reporter = isBackupOnly ? BACKUP_REPORTER : RUN_REPORTER;
+  const reporter = isBackupOnly ? BACKUP_REPORTER : origin.isRescue ? RESCUE_REPORTER : RUN_REPORTER;
   const failures = await Promise.all([
     // If a rescue finds another run in progress, that run reports.
     origin.isRescue && sent.exitCode === EXIT.locked ? [] : notifySinks(sent, reporter, sinks, signal),

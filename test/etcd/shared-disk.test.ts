@@ -2,12 +2,16 @@ import assert from 'node:assert/strict';
 import { mkdir, readdir, readFile, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { setAlarm } from '../support/etcd/alarm.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
+import { assertSteps } from '../support/run/assertions.ts';
 import { createNode, DATA } from '../support/run/shared-disk.ts';
 import { WITH_LOOP } from '../support/stores/ext4-disk.ts';
 
 // shared-disk.long.test.ts has the cases that take a month.
+
+const IS_LIMITED = /^etcd_upkeep_store_limited\S* 1$/m;
 
 test(
   "at kubelet's threshold, a large backup replaces one daily backup, and spares the file of a copy",
@@ -26,11 +30,18 @@ test(
     await utimes(join(directory, ofCopy), node.getTime() / 1000, node.getTime() / 1000);
 
     await mkdir(metrics);
-    const { exitCode, limitedBySpace } = await node.run({ METRICS_TEXTFILE: join(metrics, 'upkeep.prom') });
+    const env = { METRICS_TEXTFILE: join(metrics, 'upkeep.prom') };
+    const { exitCode, limitedBySpace } = await node.run(env);
     assert.deepEqual([exitCode, limitedBySpace], [0, { backups: 4, wanted: 10, isNew: true }]);
     // The weekly rule keeps the oldest.
     assert.deepEqual(await node.listAges(), [4, 2, 1, 0]);
     assert.ok((await readdir(directory)).includes(ofCopy));
-    assert.match(await readFile(join(metrics, 'upkeep.prom'), 'utf8'), /^etcd_upkeep_store_limited\S* 1$/m);
+    assert.match(await readFile(env.METRICS_TEXTFILE, 'utf8'), IS_LIMITED);
+
+    // A rescue does not end the alert.
+    await setAlarm(node.cluster, 'NOSPACE');
+    const rescue = await node.run({ ...env, COMPACTION_ENABLED: '', DEFRAG_ENABLED: '' }, 'guard');
+    assertSteps(rescue, { backup: 'done', disarm: 'done' });
+    assert.match(await readFile(env.METRICS_TEXTFILE, 'utf8'), IS_LIMITED);
   },
 );
