@@ -60,24 +60,19 @@ export const toDismissalName = (name: string): string => `${name}${DISMISSAL_SUF
 /** The name of the archive with a backup's BACKUP_FILES. */
 export const toArchiveName = (name: string): string => `${name}${ARCHIVE_SUFFIX}`;
 
-/** The name of the backup whose manifest has this name. Undefined if it is not a manifest's name. */
-export const parseManifestName = (name: string): string | undefined => stripSuffix(MANIFEST_SUFFIX, name);
+/** The manifest's suffix is last, because others end with it. The data file has none. */
+const SUFFIXES = [RELEASE_SUFFIX, HOLD_SUFFIX, DISMISSAL_SUFFIX, ARCHIVE_SUFFIX, MANIFEST_SUFFIX];
 
-/** The name of the backup that a hold or a release belongs to. */
-const parseMarkerName = (name: string): string | undefined =>
-  stripSuffix(RELEASE_SUFFIX, name) ?? stripSuffix(HOLD_SUFFIX, name) ?? stripSuffix(DISMISSAL_SUFFIX, name);
-
-function stripSuffix(suffix: string, name: string): string | undefined {
-  if (!name.endsWith(suffix)) return undefined;
-  const backup = name.slice(0, -suffix.length);
-  return parseBackupName(backup) === undefined ? undefined : backup;
+/** Splits a file's name into the name of its backup, which may be invalid, and the rest. */
+function splitFileName(file: string): { name: string; suffix: string } {
+  const suffix = SUFFIXES.find((one) => file.endsWith(one)) ?? '';
+  return { name: file.slice(0, file.length - suffix.length), suffix };
 }
 
 /** Whether this is the name of a backup's data file, manifest or archive. */
-export function isBackupFile(name: string): boolean {
-  return (
-    (parseBackupName(name) ?? parseManifestName(name) ?? stripSuffix(ARCHIVE_SUFFIX, name)) !== undefined
-  );
+export function isBackupFile(file: string): boolean {
+  const { name, suffix } = splitFileName(file);
+  return ['', MANIFEST_SUFFIX, ARCHIVE_SUFFIX].includes(suffix) && parseBackupName(name) !== undefined;
 }
 
 /** What a listing of the store shows of one backup. Its manifest was not read. */
@@ -107,22 +102,21 @@ export async function readCatalog(store: Store): Promise<CatalogEntry[]> {
 export async function readListing(store: Store): Promise<CatalogEntry[]> {
   const found = new Map<string, CatalogEntry>();
   for (const { name: file, size, mayBeArchived } of await store.list(isListed)) {
-    const name =
-      parseMarkerName(file) ?? parseManifestName(file) ?? stripSuffix(ARCHIVE_SUFFIX, file) ?? file;
+    const { name, suffix } = splitFileName(file);
     const known = found.get(name) ?? createEntry(name);
     if (known === undefined) continue;
-    if (file === name) Object.assign(known, { storedSize: size }, mayBeArchived && { mayBeArchived });
-    else if (file === toManifestName(name)) known.hasManifest = true;
-    else if (file === toArchiveName(name)) known.hasArchive = true;
-    else if (file === toHoldName(name)) known.isBeforeLoss = true;
-    else if (file === toDismissalName(name)) known.isDismissed = true;
+    if (suffix === '') Object.assign(known, { storedSize: size }, mayBeArchived && { mayBeArchived });
+    else if (suffix === MANIFEST_SUFFIX) known.hasManifest = true;
+    else if (suffix === ARCHIVE_SUFFIX) known.hasArchive = true;
+    else if (suffix === HOLD_SUFFIX) known.isBeforeLoss = true;
+    else if (suffix === DISMISSAL_SUFFIX) known.isDismissed = true;
     else known.isReleased = true;
     found.set(name, known);
   }
   return [...found.values()].toSorted(compareNewestFirst);
 }
 
-const isListed = (name: string): boolean => isBackupFile(name) || parseMarkerName(name) !== undefined;
+const isListed = (file: string): boolean => NAME.test(splitFileName(file).name);
 
 /**
  * Whether only the hold, the release or the archive of a backup is left: the removal was interrupted, the bucket kept the file, or a

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { zstdDecompress } from 'node:zlib';
-import { parseManifestName } from '../../src/backup/catalog.ts';
+import { isBackupFile } from '../../src/backup/catalog.ts';
 import { type Manifest, parseManifest } from '../../src/backup/manifest.ts';
 import { walkDatabase } from '../support/bolt/walk.ts';
 import type { Ledger } from './ledger.ts';
@@ -27,7 +27,7 @@ export async function readStoredBackups(
   known: Map<string, StoredBackup>,
 ): Promise<StoredBackup[]> {
   const files = await storage.list();
-  const names = [...files.keys()].filter((name) => parseManifestName(name));
+  const names = [...files.keys()].filter((name) => isBackupFile(name) && name.endsWith('.json'));
   for (const name of names) {
     if (known.has(name)) continue;
     const manifest = parseManifest((await storage.read(name)).toString());

@@ -3,16 +3,16 @@ import { mkdir, readdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import {
-  listBackupFiles,
-  toManifestName,
   formatBackupName,
-  parseManifestName,
+  isBackupFile,
+  listBackupFiles,
   parseBackupName,
+  toManifestName,
 } from '../../../src/backup/catalog.ts';
 import { removeBackups } from '../../../src/backup/prune.ts';
 import { Interrupted } from '../../../src/errors.ts';
 import { CLUSTER, putBackup } from '../../support/backups/sample-manifest.ts';
-import { openFileStore, overrideMethods, isStoreError } from '../../support/stores/file-store.ts';
+import { isStoreError, openFileStore, overrideMethods } from '../../support/stores/file-store.ts';
 import { createEmptyStore, FIRST, readBackups, SECOND } from '../../support/stores/small-store.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { listNames } from './counting-store.ts';
@@ -145,13 +145,19 @@ test('parseBackupName accepts 29 February of a leap year', () => {
   assert.equal(parseBackupName('20280229T000000Z-1.db')?.at.toISOString(), '2028-02-29T00:00:00.000Z');
 });
 
-test('a manifest is named after its backup, and only after a backup', () => {
+test('the files of a backup are its data, its manifest and its archive', () => {
   const name = '20260305T021507Z-4711.db.zst';
   assert.equal(toManifestName(name), `${name}.json`);
-  assert.equal(parseManifestName(`${name}.json`), name);
-  assert.equal(parseManifestName(name), undefined);
-  assert.equal(parseManifestName('package.json'), undefined);
-  assert.equal(parseManifestName('20261305T021507Z-1.db.json'), undefined);
+  const own = [name, `${name}.json`, `${name}.files.tar.age`];
+  const others = [
+    '',
+    '.json',
+    'package.json',
+    '20261305T021507Z-1.db.json',
+    `${name}.held.json`,
+    `${name}.json.json`,
+  ];
+  assert.deepEqual([...own, ...others].filter(isBackupFile), own);
 });
 
 test('pruning removes what it is given and nothing else', async () => {
