@@ -14,9 +14,12 @@ export const SHARED = '/opt/shared';
 const TOOLS = `${SHARED}/tools`;
 const BUNDLE = '/etc/ssl/certs/ca-certificates.crt';
 
-/** Only software that https://github.com/actions/runner-images lists for ubuntu-24.04, and Debian's base system. */
+/**
+ * Only software that https://github.com/actions/runner-images lists for ubuntu-24.04, and Debian's base system. Node needs
+ * libatomic1, which the runner gets with gcc.
+ */
 const PACKAGES =
-  'ca-certificates,curl,git,iproute2,jq,openssl,procps,python3,sudo,systemd,time,tzdata,xz-utils,zstd';
+  'ca-certificates,curl,git,iproute2,jq,libatomic1,openssl,procps,python3,sudo,systemd,time,tzdata,xz-utils,zstd';
 const CONDA_PACKAGES = ['conda', 'cosign', 'docker-buildx', 'docker-cli', 'kubernetes-helm'];
 
 /** The way to the package registries, if it leads through a proxy. */
