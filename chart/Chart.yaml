@@ -39,6 +39,8 @@ annotations:
       description: The installation guide builds the chart's default image name, and pins an imported image.
     - kind: changed
       description: The drill and Compose use etcd 3.7.5.
+    - kind: changed
+      description: "`fleet` is faster, and takes more memory: about 200 MiB for 1,000 clusters."
     - kind: fixed
       description: On a nearly full disk, a write loop, one large backup, hourly backups or failing runs could delete weeks of backups.
     - kind: fixed

@@ -6,7 +6,7 @@ import { mapConcurrently, withTimeout } from '../util/async.ts';
 import { decodeText } from '../util/encoding.ts';
 import { formatCount, quote } from '../util/format.ts';
 import { createProgressReporter } from '../util/progress.ts';
-import { collectGarbage } from '../util/node-workarounds/garbage.ts';
+import { allowMoreGarbage } from '../util/node-workarounds/garbage.ts';
 import { parseClusterName } from '../config/parsers.ts';
 import { readBounded } from '../util/bounded.ts';
 import { type ClusterFigures, inspectCluster } from './cluster.ts';
@@ -25,8 +25,6 @@ export interface ScanOptions {
 export type ScanResult = ClusterFigures | Failure | undefined;
 
 const CONCURRENCY = 16;
-/** V8 would let the garbage grow to 150 MiB. A collection after this many clusters costs less than a small heap. */
-const CLUSTERS_PER_COLLECTION = 150;
 /** The limit for the list of directories, and for each cluster. */
 const TIMEOUT_MS = 60_000;
 /** After this many outages in a row, the store is down. Retrying for each of 1,000 clusters would take an hour. */
@@ -49,6 +47,7 @@ export async function scanStore(root: StoreRoot, options: ScanOptions): Promise<
   const showProgress = (done: number) =>
     onProgress(`read ${formatCount(done)} of ${formatCount(names.length)} clusters`);
   const advance = createProgressReporter(names.length, ({ bytes: done }) => showProgress(done));
+  allowMoreGarbage();
   const inspect = createInspector(root, options);
   const results = new Map<string, ScanResult>();
   showProgress(0);
@@ -64,7 +63,6 @@ export async function scanStore(root: StoreRoot, options: ScanOptions): Promise<
 
 function createInspector(root: StoreRoot, { now, signal }: ScanOptions) {
   let outages: StoreError[] = [];
-  let inspected = 0;
   return async (cluster: string): Promise<ScanResult> => {
     if (outages.length >= MAX_OUTAGES)
       return new Failure(
@@ -72,8 +70,6 @@ function createInspector(root: StoreRoot, { now, signal }: ScanOptions) {
         'store-unreachable',
         `not read, because the store stopped responding: ${outages[0]?.message}`,
       );
-    inspected += 1;
-    if (inspected % CLUSTERS_PER_COLLECTION === 0) collectGarbage();
     const inspect = (own: AbortSignal) =>
       inspectCluster({ store: root.openCluster(cluster, own), cluster }, now);
     try {
