@@ -12,7 +12,8 @@ import { buildFigureRow, formatMebibytes, type Row, formatSeconds } from './rows
 const CHECKS = 10;
 /** One check every ten minutes. */
 const CHECKS_PER_DAY = 144;
-const args = ['guard'];
+/** As in the chart, a check probes twice. The pause in between is shorter. */
+const args = ['guard', '--stay=9m', '--every=1s'];
 
 /**
  * Measures a `guard` check that finds nothing to do, on three members with TLS, bundled as in the
