@@ -8,7 +8,7 @@ import { runInNewContext } from 'node:vm';
  */
 export const GARBAGE_FLAGS = ['--semi-space-growth-factor=1', '--no-incremental-marking'];
 
-/** Lets the young generation grow again, as by default. Thousands of requests then take a third less CPU time, and 30 MiB more. */
+/** Lets the young generation grow again, as by default. Thousands of requests then take a third less CPU time, and 50 MiB more. */
 export const allowMoreGarbage = (): void => setFlagsFromString('--semi-space-growth-factor=2');
 
 let collect: unknown;
