@@ -324,9 +324,7 @@ export class Judge {
   #checkCompaction(kind: RunKind, found: RealLoss | undefined, { name, waits, isFinished }: RunResult): void {
     const previous = [...this.backups.values()].at(-2);
     const hasWaited = this.#afterWait.has(previous?.name ?? '');
-    // A run that is killed before it tells the other nodes has not compacted, and they still know the one that has waited.
-    const isPassedOver = kind === 'backup' || this.backups.get(name)?.isAnnounced === false;
-    if ((isPassedOver && hasWaited) || (kind === 'run' && waits)) this.#afterWait.add(name);
+    if (kind === 'backup' ? hasWaited : kind === 'run' && waits) this.#afterWait.add(name);
     this.#hasGap ||= previous?.isAnnounced === false;
     if (waits && hasWaited && !this.#hasGap) this.report('compaction');
     // After a wipe or an undo, the last known run with this ID can be an earlier one.

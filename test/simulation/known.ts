@@ -4,6 +4,8 @@ import type { Rule } from './rules.ts';
 export const KNOWN_VIOLATIONS = new Map<number, Rule[]>([
   // A run is killed after its backup. The alarm names an older backup, and its release also frees the newer one.
   [1177, ['kept']],
+  // A run waits, and the next one is killed before it tells the other nodes. After another loss, the third one compacts.
+  [1856, ['compaction']],
   // A small cluster is wiped, restored by hand, and wiped again. No alarm names its last backup.
   [22_432, ['alarm']],
   [31_120, ['alarm']],
