@@ -40,7 +40,7 @@ annotations:
     - kind: changed
       description: The drill and Compose use etcd 3.7.5.
     - kind: changed
-      description: "`fleet` is faster, and takes more memory: about 220 MiB for 1,000 clusters."
+      description: "`fleet` is faster, and takes more memory."
     - kind: fixed
       description: On a nearly full disk, a write loop, one large backup, hourly backups or failing runs could delete weeks of backups.
     - kind: fixed
