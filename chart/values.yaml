@@ -473,7 +473,8 @@ notify:
   when: problem
 
 prometheusRule:
-  # -- Create a PrometheusRule. It requires the Prometheus Operator. See docs/monitoring.md.
+  # -- Create a PrometheusRule. It requires the Prometheus Operator. See docs/monitoring.md. Even if this is `false`,
+  # `runs.noSuccessHours` and `backup.noSuccessMinutes` decide when `status`, `check` and `fleet` report a backup as overdue.
   enabled: false
   # -- Labels for the rule selector. Prometheus ignores a PrometheusRule that does not match. Example:
   # `release: kube-prometheus-stack`.
@@ -537,7 +538,7 @@ prometheusRule:
     noCheckMinutes: ""
   backup:
     # -- Time without an extra backup. If empty, it is derived from the longest gap in `backup.schedule`: 135 for hourly
-    # backups.
+    # backups. After this time, but at least an hour, `status`, `check` and `fleet` report the backup as overdue, even without a PrometheusRule.
     noSuccessMinutes: ""
   # -- Settings per alert. Each alert has `enabled`, `severity`, `for`, `labels` and `annotations`. See docs/monitoring.md.
   # @default -- see `values.yaml`
