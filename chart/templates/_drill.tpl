@@ -23,13 +23,13 @@ hostNetwork: false
 {{- /* No priority class: kubelet does not evict a critical pod, even if it exceeds its sizeLimit. */}}
 {{ include "etcd-upkeep.commonPodSpec" . }}
 {{- /*
-If the backups are in a node's directory, the pod runs on the same nodes as the runs. Otherwise it can run anywhere. It tolerates
-the control plane if the volume of a PVC, or the nodes that the values select, can be there.
+If the backups are in a node's directory, the pod runs on the same nodes as the runs. Otherwise it tolerates what they
+tolerate, because a cluster may have no workers. It prefers workers, where it cannot slow or fill etcd's disk, unless a PVC or the values choose its node.
 */}}
 {{- $followsRuns := and .Values.hostNetwork (include "etcd-upkeep.hasHostPath" $pod.volumes) }}
 {{- $isBound := or $followsRuns .Derived.hasNodeSelection }}
 {{- range $pod.volumes }}{{ $isBound = or $isBound .persistentVolumeClaim }}{{ end }}
-{{ include "etcd-upkeep.placement" (dict "root" . "needsControlPlane" $followsRuns "toleratesControlPlane" (and .Values.hostNetwork $isBound)) }}
+{{ include "etcd-upkeep.placement" (dict "root" . "needsControlPlane" $followsRuns "prefersWorkers" (and .Values.hostNetwork (not $isBound))) }}
 initContainers:
   - name: fetch
     {{- include "etcd-upkeep.scratchUpkeepFields" . | nindent 4 }}

@@ -65,7 +65,7 @@ hostNetwork: {{ .Values.hostNetwork }}
 dnsPolicy: ClusterFirstWithHostNet
 {{- end }}
 {{ include "etcd-upkeep.commonPodSpec" . }}
-{{ include "etcd-upkeep.placement" (dict "root" . "needsControlPlane" .Values.hostNetwork "toleratesControlPlane" .Values.hostNetwork) }}
+{{ include "etcd-upkeep.placement" (dict "root" . "needsControlPlane" .Values.hostNetwork) }}
 {{- with .Values.priorityClassName }}
 priorityClassName: {{ . | quote }}
 {{- end }}

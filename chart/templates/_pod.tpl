@@ -73,7 +73,7 @@ change the pod's user, who could then not read older backups on a PVC.
 {{/*
 The nodes that a pod can run on. A pod needs the control plane for its node's etcd or backups. Values that choose nodes replace
 this default. Otherwise only a null could remove it, and wrapper charts and installers lose nulls.
-Arguments: root, needsControlPlane, toleratesControlPlane.
+Arguments: root, needsControlPlane, prefersWorkers.
 */}}
 {{- define "etcd-upkeep.placement" -}}
 {{- $values := .root.Values }}
@@ -94,6 +94,10 @@ Arguments: root, needsControlPlane, toleratesControlPlane.
 {{- range $preferred }}{{ $sum = add $sum .weight }}{{ end }}
 {{- $preferred = append $preferred (dict "weight" (mul 4 $sum | default 100 | min 100) "preference" $term) }}
 {{- $_ := set $affinity "nodeAffinity" (set ($affinity.nodeAffinity | default dict) $key $preferred) }}
+{{- else if .prefersWorkers }}
+{{- $worker := dict "matchExpressions" (list (dict "key" $controlPlane "operator" "DoesNotExist")) }}
+{{- $preferred := list (dict "weight" 100 "preference" $worker) }}
+{{- $_ := set $affinity "nodeAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $preferred) }}
 {{- end }}
 {{- if and (eq (include "etcd-upkeep.storeVolumeKind" .root) "claim") (not $affinity.podAffinity) }}
 {{- /* A ReadWriteOnce volume is on one node at a time. Not required: a pod on a dead node would block all others. */}}
@@ -106,7 +110,7 @@ Arguments: root, needsControlPlane, toleratesControlPlane.
 {{- range $tolerations }}
 {{- if and (has (default "" .key) (list "" $controlPlane)) (not .value) (has (default "" .effect) (list "" "NoSchedule")) }}{{ $tolerated = true }}{{ end }}
 {{- end }}
-{{- if and .toleratesControlPlane (not $tolerated) }}
+{{- if and $values.hostNetwork (not $tolerated) }}
 {{- $own := dict "key" $controlPlane "operator" "Exists" "effect" "NoSchedule" }}
 {{- $tolerations = append $tolerations $own }}
 {{- end -}}

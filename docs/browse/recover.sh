@@ -225,32 +225,6 @@ print_last_event() {
     --output jsonpath='{range .items[-1:]}{.reason}: {.message}{end}' 2>/dev/null
 }
 
-# Usage: advise_on_obstacle OBSTACLE BACKUP
-advise_on_obstacle() {
-  local node=''
-  # The pod does not tolerate control-plane nodes, and a cluster may have no others.
-  case $1 in *'untolerated taint'*)
-    node=$(kubectl get nodes --selector node-role.kubernetes.io/control-plane --output \
-      jsonpath='{range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}' |
-      awk '$2 == "True" && !found++ { print $1 }') || true
-    ;;
-  esac
-  if [ -n "$node" ]; then
-    echo "To run it on a control-plane node: bash recover.sh start $2 --node $node$OPTIONS"
-  else
-    echo "Fix the cause, and start again. The values drill.resources and drill.kubernetes.resources set the size of the pod."
-  fi
-}
-
-# Succeeds if waiting cannot help, because the cluster has only control-plane nodes. Usage: lacks_workers OBSTACLE
-lacks_workers() {
-  local workers
-  [[ $1 == *'untolerated taint'* ]] &&
-    workers=$(kubectl get nodes --selector '!node-role.kubernetes.io/control-plane' --output name 2>/dev/null) &&
-    [ -z "$workers" ]
-}
-
-# Usage: wait_for_server BACKUP
 wait_for_server() {
   local obstacle last_progress=$SECONDS unsent=$KEY
   until upkeep logs "job/$JOB" --container browse 2>/dev/null | grep "is ready"; do
@@ -264,9 +238,9 @@ wait_for_server() {
     fi
     obstacle=$(explain_obstacle)
     [ -n "$obstacle" ] || last_progress=$SECONDS
-    if [ $((SECONDS - last_progress)) -ge "$OBSTACLE_TIMEOUT" ] || lacks_workers "$obstacle"; then
+    if [ $((SECONDS - last_progress)) -ge "$OBSTACLE_TIMEOUT" ]; then
       echo "the pod does not start: $obstacle"
-      advise_on_obstacle "$obstacle" "$1"
+      echo "Fix the cause, or choose a node with --node NODE, and start again. The values drill.resources and drill.kubernetes.resources set the size of the pod."
       stop_server
       exit 1
     fi
@@ -310,7 +284,7 @@ start_server() {
     kubectl set env --local --filename - --output json BACKUP="$1" ${CLUSTER:+CLUSTER_NAME="$CLUSTER"} |
     patch_json "{\"metadata\": {\"name\": \"$JOB\"}, \"spec\": {\"template\": {\"spec\": {\"nodeName\": \"$NODE\"}}}}" |
     await_key | upkeep create --filename -
-  wait_for_server "$1"
+  wait_for_server
   upkeep exec "job/$JOB" --container browse -- etcd-upkeep kubeconfig --port "$PORT" >~/recover/kubeconfig
   # Not through a function, so that $! is the PID of kubectl itself.
   kubectl --namespace "$UPKEEP" port-forward "job/$JOB" "$PORT:6443" >port-forward.log 2>&1 &

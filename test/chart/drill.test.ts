@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { parse } from 'yaml';
-import { read } from '../support/docs/pages.ts';
 import {
   CHART,
   type Container,
@@ -160,14 +158,4 @@ describe('the Pushgateway', () => {
       }
     });
   }
-});
-
-test("with a bucket, the manual's toleration admits the drill to the control plane", async () => {
-  const [, block = ''] = /```yaml\n([^]*?)```/.exec(read('docs/drill.md')) ?? [];
-  const values = { clusterName: 'prod', backup: { store: 's3://backups' }, drill: { enabled: true } };
-  const specs = await Promise.all([values, { ...values, ...parse(block) }].map((one) => renderDrill(one)));
-  assert.deepEqual(
-    specs.map(({ jobTemplate }) => jobTemplate.spec.template.spec.tolerations),
-    [undefined, [{ key: 'node-role.kubernetes.io/control-plane', operator: 'Exists', effect: 'NoSchedule' }]],
-  );
 });

@@ -41,6 +41,14 @@ const SAME_NODE = {
   },
 };
 
+const PREFERS_WORKERS = {
+  nodeAffinity: {
+    preferredDuringSchedulingIgnoredDuringExecution: [
+      { weight: 100, preference: { matchExpressions: [{ key: ROLE, operator: 'DoesNotExist' }] } },
+    ],
+  },
+};
+
 const withDrill = (values: object): object => ({ ...values, drill: { enabled: true } });
 
 const getNodes = ({ nodeSelector, tolerations, affinity }: PodSpec) => ({
@@ -124,10 +132,10 @@ const NODES: Record<string, [values: object, run: object, drill?: object]> = {
     { affinity: APART, nodeSelector: PINNED },
     { nodeSelector: { ...LINUX, ...PINNED }, tolerations: TOLERATED, affinity: APART },
   ],
-  'with a bucket, it does not bring the drill to the control plane': [
+  'with a bucket, the drill still prefers a worker': [
     { ...BUCKET, affinity: APART },
     { ...ANYWHERE, tolerations: TOLERATED, affinity: { ...APART, ...CONTROL_PLANE } },
-    { ...ANYWHERE, affinity: APART },
+    { ...ANYWHERE, tolerations: TOLERATED, affinity: { ...APART, ...PREFERS_WORKERS } },
   ],
   'a toleration of another taint does not keep the run away from there': [
     { tolerations: OWN_TAINT },
@@ -212,10 +220,10 @@ const NODES: Record<string, [values: object, run: object, drill?: object]> = {
     { ...ANYWHERE, ...ON_CONTROL_PLANE },
     { ...ANYWHERE, tolerations: TOLERATED },
   ],
-  'a bucket it reads from anywhere but the control plane': [
+  'a bucket it reads from a worker if there is one, and otherwise from the control plane': [
     BUCKET,
     { ...ANYWHERE, ...ON_CONTROL_PLANE },
-    ANYWHERE,
+    { ...ANYWHERE, tolerations: TOLERATED, affinity: PREFERS_WORKERS },
   ],
   'where a selector names a node of the control plane, the drill may be there too': [
     { ...BUCKET, nodeSelector: PINNED },

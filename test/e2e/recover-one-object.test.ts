@@ -84,13 +84,11 @@ test('a start that a LimitRange refuses fails with the reason, also if it is ter
   }
 });
 
-test('on a cluster with only control-plane nodes, the advised command starts the server', async () => {
+test('on a cluster with only control-plane nodes, the server starts', async () => {
   const taint = 'node-role.kubernetes.io/control-plane:NoSchedule';
   await node.kubectl('taint', 'nodes', '--all', taint);
   try {
-    const failure = await follow(START).then(assert.fail, String);
-    const advised = /bash recover\.sh start .*--node .*/.exec(failure)?.[0] ?? assert.fail(failure);
-    assert.match(await runbook.follow(machine, START, { edit: () => `cd\n${advised}` }), /^shop +Active/m);
+    assert.match(await follow(START), /^shop +Active/m);
   } finally {
     await node.kubectl('taint', 'nodes', '--all', `${taint}-`);
   }
