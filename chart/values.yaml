@@ -44,8 +44,7 @@ jobAnnotations: {}
 
 # If the schedule of the run, the drill or the guard is empty, the chart picks minutes that the other schedules do not use. It never
 # changes a schedule that you set, but Helm's install notes warn if two start at the same time.
-# If a node dies, its Job stays active. The guard's next check starts anyway (`concurrencyPolicy: Allow`). The next run, backup or
-# drill does not start until you delete that Job (`Forbid`). The alerts report this.
+# A Job starts even if an earlier one is unfinished. Jobs that cannot start pile up until their deadline.
 # -- Cron schedule of the runs. If empty, once a day at a fixed time between 01:00 and 04:59.
 schedule: ""
 # -- Time zone of all schedules. Example: `Europe/Berlin`. Daylight saving time skips an hour and repeats one. The default
@@ -758,7 +757,7 @@ extraPodSpec: {}
 nodeSelector: {}
 # -- Pod tolerations. With `hostNetwork`, the chart adds a toleration for the control-plane taint, unless one of yours
 # covers it. Use `{key: TAINT, operator: Exists}` for each taint. Always set `key`: a toleration without one matches every taint.
-# A run can then be scheduled on a node that is down, where it blocks all later runs.
+# A run can then be scheduled on a node that is down, and takes no backup.
 tolerations: []
 # -- Pod affinity rules. With `hostNetwork`, pods run on control-plane nodes, unless you select nodes here or in `nodeSelector`.
 # If `nodeAffinity` has only preferences, the control plane is no longer required. Pods that use the node's etcd, certificates or `backup.files`
@@ -767,7 +766,8 @@ tolerations: []
 # With a PVC, pods prefer a node that already runs one of them, unless you set `podAffinity`. An empty value means no rule.
 affinity: {}
 # -- Pod priority class. With the default, a run can preempt other pods on a full node. If empty, no class is set. Drill and
-# browse pods never have one. The guard's checks have a system class only with `guard.requests`.
+# browse pods never have one. The guard's checks have a system class only with `guard.requests`. Runs and backups have none if their
+# schedule starts them more often than hourly.
 priorityClassName: system-cluster-critical
 # -- Pod security context. Pods run as root if they use files on the node, and otherwise as user 65532. OpenShift assigns its
 # own user.

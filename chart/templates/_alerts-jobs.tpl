@@ -90,19 +90,34 @@ max by (cluster, namespace) (kube_cronjob_status_last_successful_time{{ $selecto
 {{- end }}
 
 {{/*
-The CronJobs with a failed Job that started after the last success of `cronJob`.
+The CronJobs with a failed Job that started after the last success of `cronJob`. A Job does not count while an earlier one of its
+CronJob is at work, because it may only have timed out on that one's lock. Checks of the guard always count.
 Arguments: root, cronJob, and optionally owners, a regular expression for the names of those CronJobs.
 */}}
 {{- define "etcd-upkeep.failedSinceSuccess" -}}
 {{- $namespace := .root.Release.Namespace -}}
+{{- $isFailed := printf "kube_job_failed{namespace=%q,condition=\"true\"} == 1" $namespace }}
+{{- $failed := include "etcd-upkeep.jobStarts" (dict "namespace" $namespace "owners" (.owners | default .cronJob) "filter" $isFailed) }}
+{{- $isActive := printf "kube_job_status_active{namespace=%q} > 0" $namespace -}}
 max by (cluster, namespace, owner_name) (
-  kube_job_owner{{ printf "{namespace=%q,owner_kind=\"CronJob\",owner_name=~%q}" $namespace (.owners | default .cronJob) }}
-  * on (cluster, namespace, job_name) group_left ()
-  max by (cluster, namespace, job_name) (
-    kube_job_status_start_time{{ printf "{namespace=%q}" $namespace }}
-    and on (cluster, namespace, job_name) kube_job_failed{{ printf "{namespace=%q,condition=\"true\"}" $namespace }} == 1
+  {{- $failed | nindent 2 }}
+  unless
+  {{- $failed | nindent 2 }}
+  > on (cluster, namespace, owner_name) group_left ()
+  min by (cluster, namespace, owner_name) (
+    {{- include "etcd-upkeep.jobStarts" (dict "namespace" $namespace "owners" .cronJob "filter" $isActive) | nindent 4 }}
   )
 )
 > on (cluster, namespace) group_left ()
 {{ include "etcd-upkeep.lastSuccess" . }}
+{{- end }}
+
+{{/* The start times of these CronJobs' Jobs that match the filter. Arguments: namespace, owners, filter. */}}
+{{- define "etcd-upkeep.jobStarts" -}}
+kube_job_owner{{ printf "{namespace=%q,owner_kind=\"CronJob\",owner_name=~%q}" .namespace .owners }}
+* on (cluster, namespace, job_name) group_left ()
+max by (cluster, namespace, job_name) (
+  kube_job_status_start_time{{ printf "{namespace=%q}" .namespace }}
+  and on (cluster, namespace, job_name) {{ .filter }}
+)
 {{- end }}

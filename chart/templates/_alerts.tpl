@@ -148,8 +148,8 @@
         summary: >-
           The disk with the backups of {{ $cluster }} has no room for all that the rules keep
         description: >-
-          Each new backup replaces an older one, and a growing database can make kubelet evict pods. The last run's warning
-          store-full names the node. Free up space there, move the backups, or lower the rules. Then start a run manually.
+          Once it is full, each backup replaces an older one, and a growing database can make kubelet evict pods. The last run's
+          warning store-full names the node. Free up space there, move the backups, or lower the rules. Then start a run manually.
     - alert: EtcdUpkeepCertificateExpiring
       expr: |-
         min by (cluster) (

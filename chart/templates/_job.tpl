@@ -66,7 +66,13 @@ dnsPolicy: ClusterFirstWithHostNet
 {{- end }}
 {{ include "etcd-upkeep.commonPodSpec" . }}
 {{ include "etcd-upkeep.placement" (dict "root" . "needsControlPlane" .Values.hostNetwork) }}
-{{- with .Values.priorityClassName }}
+{{- /*
+Jobs that cannot start pile up until their deadline. If they come more often than hourly, their requests can fill a node, and with a
+system priority they would preempt its other pods. guard-cronjob.yaml decides for the guard.
+*/}}
+{{- $schedule := get (dict "" .Derived.schedules.run "backup" .Values.backup.schedule) $.component }}
+{{- $isFrequent := lt (include "etcd-upkeep.shortestGapSeconds" $schedule | int64) 3600 }}
+{{- with ternary "" .Values.priorityClassName (and $isFrequent (hasPrefix "system-" .Values.priorityClassName)) }}
 priorityClassName: {{ . | quote }}
 {{- end }}
 containers:

@@ -5,7 +5,10 @@ volume, and a check that starts together with a run sees no lock yet.
 
 {{/*
 The fields that the scheduled CronJobs share, except the schedule.
-Arguments: root, historyLimits, concurrencyPolicy, and optionally defaultDeadline.
+Arguments: root, historyLimits, and optionally defaultDeadline.
+
+A Job never finishes while its pod is on a dead node, so Forbid would stop all later ones. With Replace, a slow backup would never
+finish. The lock prevents concurrent runs, and the Jobs' deadlines limit how many can pile up.
 */}}
 {{- define "etcd-upkeep.cronJobSpec" -}}
 {{- with .root.Values }}
@@ -13,7 +16,7 @@ Arguments: root, historyLimits, concurrencyPolicy, and optionally defaultDeadlin
 timeZone: {{ .timeZone | quote }}
 {{ end -}}
 suspend: {{ .suspend }}
-concurrencyPolicy: {{ $.concurrencyPolicy }}
+concurrencyPolicy: Allow
 {{- with .startingDeadlineSeconds | default $.defaultDeadline }}
 startingDeadlineSeconds: {{ include "etcd-upkeep.toInteger" . }}
 {{- end }}
@@ -271,7 +274,7 @@ three times the timeout, then ends the step.
 {{- if not (has .Values.activeDeadlineSeconds (list nil "")) }}
 {{- $run = include "etcd-upkeep.toInteger" .Values.activeDeadlineSeconds | int64 }}
 {{- end }}
-{{- /* backup.schedule gets the time of one attempt: an early failure is retried, but a backup that hangs blocks the next ones only once. */}}
+{{- /* backup.schedule gets the time of one attempt: an early failure is retried, and few Jobs pile up if none can start. */}}
 {{- $_ := set .Derived "deadlines" (dict
   "run" $run
   "backup" (min $run (add $preflight $comparison $backup $copy))

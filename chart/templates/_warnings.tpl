@@ -41,7 +41,7 @@ taint does not keep a pod away, because Kubernetes adds a toleration for that on
 {{- if and (has (default "" .key) (list "" "node.kubernetes.io/unreachable")) (not .value) (has (default "" .effect) (list "" "NoSchedule")) }}
 
 WARNING: The toleration {{ toJson . }} lets Kubernetes schedule a run on a node that is down.
-That run takes no backup, and blocks all later runs. Replace the toleration with one for each taint of your healthy nodes. For example, on kubeadm:
+That run takes no backup, and later runs can go to the same node. Replace the toleration with one for each taint of your healthy nodes. For example, on kubeadm:
   --set-json 'tolerations=[{"key":"node-role.kubernetes.io/control-plane","operator":"Exists"}]'
 {{- end }}
 {{- end }}

@@ -9,8 +9,7 @@ metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "component" "backup" "name" .Derived.names.backup "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
   schedule: {{ .Values.backup.schedule | quote }}
-  {{- /* With Replace, a slow backup would never finish. With Allow, waiting backups could take the lock before a waiting run. */}}
-  {{- include "etcd-upkeep.cronJobSpec" (dict "root" . "historyLimits" .Values "concurrencyPolicy" "Forbid") | nindent 2 }}
+  {{- include "etcd-upkeep.cronJobSpec" (dict "root" . "historyLimits" .Values) | nindent 2 }}
   jobTemplate:
     metadata:
       {{- include "etcd-upkeep.metadata" (dict "root" . "component" "backup" "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}

@@ -8,7 +8,7 @@ metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "name" (include "etcd-upkeep.fullname" .) "labels" .Values.cronJobLabels "annotations" $annotations) | nindent 2 }}
 spec:
   schedule: {{ .Derived.schedules.run | quote }}
-  {{- include "etcd-upkeep.cronJobSpec" (dict "root" . "historyLimits" .Values "concurrencyPolicy" "Forbid") | nindent 2 }}
+  {{- include "etcd-upkeep.cronJobSpec" (dict "root" . "historyLimits" .Values) | nindent 2 }}
   jobTemplate:
     metadata:
       {{- include "etcd-upkeep.metadata" (dict "root" . "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}

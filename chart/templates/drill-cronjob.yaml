@@ -8,7 +8,7 @@ metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "component" "drill" "name" .Derived.names.drill "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
   schedule: {{ .Derived.schedules.drill | quote }}
-  {{- include "etcd-upkeep.cronJobSpec" (dict "root" . "historyLimits" .Values "concurrencyPolicy" "Forbid") | nindent 2 }}
+  {{- include "etcd-upkeep.cronJobSpec" (dict "root" . "historyLimits" .Values) | nindent 2 }}
   jobTemplate:
     metadata:
       {{- include "etcd-upkeep.metadata" (dict "root" . "component" "drill" "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}

@@ -46,9 +46,8 @@ metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "component" "guard" "name" .Derived.names.guard "labels" .Values.cronJobLabels "annotations" .Values.cronJobAnnotations) | nindent 2 }}
 spec:
   schedule: {{ .Derived.schedules.guard | quote }}
-  {{- /* Forbid would stop all checks if a node dies during a check, and Replace would interrupt a rescue. The lock prevents concurrent runs. */}}
   {{- /* A late check is useless. Without a deadline, Kubernetes would also warn if it has missed more than 100. */}}
-  {{- include "etcd-upkeep.cronJobSpec" (dict "root" . "historyLimits" .Values.guard "concurrencyPolicy" "Allow" "defaultDeadline" 7200) | nindent 2 }}
+  {{- include "etcd-upkeep.cronJobSpec" (dict "root" . "historyLimits" .Values.guard "defaultDeadline" 7200) | nindent 2 }}
   jobTemplate:
     metadata:
       {{- include "etcd-upkeep.metadata" (dict "root" . "component" "guard" "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}

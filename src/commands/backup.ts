@@ -12,8 +12,9 @@ between runs to limit data loss, and set BACKUP_KEEP_HOURLY to keep its backups.
 In etcd, it writes only its lock and its own keys below etcd-upkeep/.
 
 If another run holds the lock, it exits with 0 once that run has stored a
-backup. With BACKUP_HOLD, it waits for the lock instead. It times out after a
-minute, or after LOCK_WAIT, plus up to a third of LOCK_TTL.
+backup. With BACKUP_HOLD, it waits for the lock instead. It waits for a run
+for a minute, or for LOCK_WAIT, plus up to a third of LOCK_TTL. It waits for
+another backup until that one's timeouts have passed.
 
 It reports separately from runs, so that neither hides the other's failures: to
 BACKUP_HEARTBEAT_URL instead of HEARTBEAT_URL, with the metrics

@@ -124,6 +124,14 @@ const job = (owner: string, start: number, isFailed = true): Series => {
     }),
   };
 };
+/** A Job that has a pod at work for so many steps. A pod that is terminating does not count. */
+const activeJob = (owner: string, start: number, count = DAY): Series => ({
+  ...job(owner, start, false),
+  [`kube_job_status_active{namespace="kube-system",job_name="${owner}-${start}"}`]: steps(
+    [1, count],
+    [0, DAY],
+  ),
+});
 const OF_RELEASE = { namespace: 'kube-system' };
 const RUN = 'etcd-upkeep';
 const RUN_FAILED = warning({ ...OF_RELEASE, owner_name: RUN });
@@ -518,6 +526,20 @@ export const CASES: Record<string, Record<string, Case>> = {
     'also when a backup succeeded since': fires(
       { ...succeeded([3600, DAY]), ...job(RUN, 7200), ...backupSucceeded(ON_TIME) },
       '4h',
+      RUN_FAILED,
+    ),
+    'not when a run gave up beside a slow earlier one': quiet(
+      { ...succeeded([3600, DAY]), ...activeJob(RUN, 4000), ...job(RUN, 7200) },
+      '3h',
+    ),
+    'when a run failed, and the earlier one is on a dead node': fires(
+      { ...succeeded([3600, DAY]), ...activeJob(RUN, 4000, 2 * HOUR), ...job(RUN, 7200) },
+      '3h',
+      RUN_FAILED,
+    ),
+    'when a run failed, and later ones cannot start either': fires(
+      { ...succeeded([3600, DAY]), ...job(RUN, 4000), ...activeJob(RUN, 5000), ...job(RUN, 7200) },
+      '3h',
       RUN_FAILED,
     ),
     'not when all went well': quiet({ ...succeeded([3600, DAY]), ...job(RUN, 7200, false) }, '3h'),

@@ -48,7 +48,7 @@ test("a backup has the run's pod, but its own heartbeat, and neither its lock wa
   });
   const { metadata, spec } = getCronJob(manifests, 'backup');
   assert.match(metadata.name, /^.{45}-backup$/);
-  assert.partialDeepStrictEqual(spec, { schedule: '7 * * * *', suspend: true, concurrencyPolicy: 'Forbid' });
+  assert.partialDeepStrictEqual(spec, { schedule: '7 * * * *', suspend: true, concurrencyPolicy: 'Allow' });
   const run = getJob(manifests).template.spec;
   const [container] = run.containers;
   const env = container.env

@@ -26,7 +26,7 @@ test('by default, a run is a control-plane pod with no privileges except root, t
   const { template, activeDeadlineSeconds } = spec.jobTemplate.spec;
   // The wait for another run, four attempts of 15 + 30 minutes, and five members' compaction, defragmentation and wait.
   assert.equal(activeDeadlineSeconds, 1800 + 1800 + 4 * (900 + 1800) + 5 * (600 + 600 + 10) + 2 * 600);
-  assert.equal(spec.concurrencyPolicy, 'Forbid');
+  assert.equal(spec.concurrencyPolicy, 'Allow');
   assert.equal(template.spec['automountServiceAccountToken'], false);
   assert.deepEqual(template.spec.containers[0]['securityContext'], {
     readOnlyRootFilesystem: true,

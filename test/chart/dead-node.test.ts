@@ -7,6 +7,8 @@ import { startControllers } from '../support/kubernetes/controllers.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { waitUntil } from '../support/util/wait.ts';
 
+const SYSTEM = 'system-cluster-critical';
+
 /** The same CronJob, but it starts every few seconds, on a node without a kubelet, and its deadline passes at once. */
 function moveToDeadNode(original: CronJob, name: string): CronJob {
   const cronJob = structuredClone(original);
@@ -18,23 +20,43 @@ function moveToDeadNode(original: CronJob, name: string): CronJob {
   return cronJob;
 }
 
-test('a node that dies during a check does not block the next check', async () => {
+test('a Job on a dead node does not block the next run, backup, drill or check', async () => {
   await using etcd = await startCluster();
   await using api = await startApiServer({ etcd });
   await using _controllers = await startControllers(api);
-  const manifests = await render();
-  const guard = moveToDeadNode(getCronJob(manifests, 'guard'), 'guard');
-  const control = moveToDeadNode(getCronJob(manifests, 'guard'), 'forbid');
+  const manifests = await render({ values: { backup: { schedule: '@hourly' }, drill: { enabled: true } } });
+  const cronJobs = ([undefined, 'backup', 'drill', 'guard'] as const).map((component) =>
+    moveToDeadNode(getCronJob(manifests, component), component ?? 'run'),
+  );
+  const control = moveToDeadNode(getCronJob(manifests), 'forbid');
   control.spec.concurrencyPolicy = 'Forbid';
   await apply(api, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'dead' } });
-  for (const manifest of [...manifests.filter(({ kind }) => kind === 'ServiceAccount'), control, guard])
+  for (const manifest of [...manifests.filter(({ kind }) => kind === 'ServiceAccount'), control, ...cronJobs])
     await apply(api, manifest);
   // Without a kubelet no pod is ever removed, so there is one for each Job.
   let pods: string[] = [];
   const countPods = (name: string): number => pods.filter((pod) => pod.startsWith(`pod/${name}-`)).length;
-  await waitUntil('a second check', async () => {
+  await waitUntil('a second Job of each', async () => {
     pods = (await api.kubectl('--namespace=kube-system', 'get', 'pods', '--output=name')).split('\n');
-    return countPods('guard') >= 2;
+    return cronJobs.every(({ metadata }) => countPods(metadata.name) >= 2);
   });
   assert.equal(countPods('forbid'), 1);
+});
+
+test('runs and backups lose their system priority if they are frequent enough to fill a node', async () => {
+  for (const [values, ...expected] of [
+    [{ backup: { schedule: '@hourly' }, schedule: '5 * * * *' }, SYSTEM, SYSTEM],
+    [{ backup: { schedule: '*/15 * * * *' } }, SYSTEM, undefined],
+    [{ backup: { schedule: '@every 2h' }, schedule: '@every 10m' }, undefined, SYSTEM],
+    [{ backup: { schedule: '* * * * *' }, schedule: '* * * * *', priorityClassName: 'own' }, 'own', 'own'],
+  ] as const) {
+    const manifests = await render({ values });
+    const pods = [getCronJob(manifests), getCronJob(manifests, 'backup')].map(
+      ({ spec }) => spec.jobTemplate.spec.template.spec,
+    );
+    assert.deepEqual(
+      pods.map((pod) => pod['priorityClassName']),
+      expected,
+    );
+  }
 });

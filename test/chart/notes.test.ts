@@ -148,7 +148,7 @@ const MITIGATIONS: [values: object, ...gone: string[]][] = [
   [{ backup: { enabled: false, skipConfirmed: true } }, ENCRYPTION],
   [{ heartbeat: { existingSecret: 'url' } }, ALERTS],
   [setEnv('HEARTBEAT_URL', 'https://monitor.example/1'), ALERTS],
-  [{ notify: { existingSecret: 'url' } }, ALERTS],
+  [{ notify: { existingSecret: 'url' } }],
   [{ prometheusRule }, ALERTS],
   [{ metrics: { pushgatewayUrl: 'http://pushgateway:9091' } }, ALERTS],
   [{ metrics: { textfile: { enabled: true } } }, ALERTS],

@@ -183,6 +183,17 @@ test("with the manual's guard.requests, one check starts on a node without free 
   assert.deepEqual(await listEvicted(api), ['application']);
 });
 
+test('frequent backups that never start evict nothing, and leave room for the nightly run', async () => {
+  await using cluster = await startKubernetes(110, { backup: { schedule: '*/10 * * * *' } });
+  const { api, manifests } = cluster;
+  await schedule(api, 'application', buildApplication('1550m'));
+  await pileUpChecks(api, getCronJob(manifests, 'backup'));
+  assert.deepEqual(await listEvicted(api), []);
+  await apply(api, buildJob(getCronJob(manifests), 'run'));
+  await waitUntil('an eviction', async () => (await listEvicted(api)).length > 0);
+  assert.match((await listEvicted(api)).join(), /^check-[^,]+$/);
+});
+
 test("control: with a run's pod, the checks evict the application", async (t) => {
   await using cluster = await startKubernetes();
   const { api, manifests } = cluster;

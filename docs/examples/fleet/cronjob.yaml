@@ -6,7 +6,7 @@ metadata:
   name: etcd-upkeep-fleet
 spec:
   schedule: "47 * * * *"
-  concurrencyPolicy: Forbid
+  concurrencyPolicy: Allow # with Forbid, a pod on a dead node would stop all later checks
   jobTemplate:
     spec:
       backoffLimit: 0

@@ -127,6 +127,11 @@ export async function putLockKey(connection: Connection, value: string, leaseId:
 const GRACE_MS = 15_000;
 /** Between two reads of the key. */
 export const POLL_MS = 1_000;
+/** How many reads in a row must find the key free before a run that yields takes it. Any other run takes it after one. */
+const YIELDING_READS = 3;
+
+/** Lets other waiting runs take the key first: after this attempt has found it held, or always. */
+export type Yielding = 'after-wait' | 'always';
 
 interface HeldKeyOptions {
   /** Sends a request to any voting member. */
@@ -134,6 +139,7 @@ interface HeldKeyOptions {
   ttlMs: number;
   /** How long to wait for the end of a run that is alive. */
   waitMs: number;
+  yields?: Yielding;
   log: Log;
   signal: AbortSignal;
 }
@@ -158,12 +164,18 @@ export class HeldKeyWatch {
 
   /** @throws Failure `locked` when the key is not going to be free */
   async waitUntilFree(): Promise<void> {
-    const { request, signal } = this.options;
+    const { request, yields, signal } = this.options;
     signal.throwIfAborted();
+    let readsLeft = yields === 'always' ? YIELDING_READS : 1;
     for await (const _ of poll({ pauseMs: POLL_MS, signal })) {
       const found = await request(readLockKey);
-      if (found === undefined) return;
-      await this.checkHolder(found);
+      if (found === undefined) {
+        readsLeft -= 1;
+        if (readsLeft === 0) return;
+      } else {
+        if (yields !== undefined) readsLeft = YIELDING_READS;
+        await this.checkHolder(found);
+      }
     }
   }
 

@@ -228,8 +228,8 @@ export class Lock {
   }
 
   private async acquire(): Promise<void> {
-    const { ttlMs, waitMs, log, signal } = this.options;
-    const watch = new HeldKeyWatch({ request: (call) => this.request(call), ttlMs, waitMs, log, signal });
+    const { signal } = this.options;
+    const watch = new HeldKeyWatch({ ...this.options, request: (call) => this.request(call) });
     for await (const { attempt } of poll({ pauseMs: POLL_MS, signal })) {
       await watch.waitUntilFree();
       this.waited ||= watch.hasWaited;

@@ -10,7 +10,7 @@ import type { CallOptions } from '../client/transport.ts';
 import { tryEachVoter } from '../cluster/members.ts';
 import { EtcdError, type EtcdErrorCode } from '../errors.ts';
 import { LockHeldError } from './holder.ts';
-import { POLL_MS } from './leases.ts';
+import { POLL_MS, type Yielding } from './leases.ts';
 
 /**
  * At NOSPACE etcd refuses keys and leases, but it still creates roles, also if authentication is off (`applierV3Capped` in
@@ -74,6 +74,8 @@ export interface LockOptions {
   ttlMs: number;
   /** How long to wait for the end of another run, in milliseconds. */
   waitMs: number;
+  /** Applies only to the key. */
+  yields?: Yielding;
   /** Identifies the holder to a person who finds the lock. */
   holder: string;
   log: Log;

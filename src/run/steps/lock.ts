@@ -23,8 +23,8 @@ const BACKUP_OVERRUN_MS = 120_000;
  * Keeps other runs out of the cluster. If the lock cannot be created, the run continues without it and tries again before
  * each change.
  *
- * A run waits for a `backup` whatever LOCK_WAIT is, so that frequent backups cannot starve the maintenance. A `backup` stops
- * waiting as soon as the other run has stored a backup.
+ * Both commands wait for a `backup` whatever LOCK_WAIT is. A run then goes first, so that frequent backups cannot starve the
+ * maintenance. A `backup` stops waiting as soon as a run that it has waited for has stored a backup.
  * @throws Failure `locked`, `configuration`
  */
 export async function lockCluster(
@@ -40,30 +40,38 @@ export async function lockCluster(
     return { ...skip('etcd-version-unsafe', reason), lock: new Lock(client, options, roleLock) };
   }
   const began = performance.now();
+  const holders = new Set<string>();
+  let runSeenAt: number | undefined;
   for (let hasWaited = false; ; hasWaited = true) {
+    const attemptedAt = performance.now();
     try {
       // Without a wait of its own, an attempt lasts until the other run renews its lock.
-      const waitMs = config.isBackupOnly || hasWaited ? 0 : config.lock.waitMs;
-      const lock = await takeLock(client, { ...options, waitMs }, roleLock);
+      const turn = config.isBackupOnly
+        ? ({ waitMs: 0, yields: hasWaited ? 'always' : 'after-wait' } as const)
+        : { waitMs: hasWaited ? 0 : config.lock.waitMs };
+      const lock = await takeLock(client, { ...options, ...turn }, roleLock);
       return { ...describeLock(lock, context), lock, hasWaited: hasWaited || lock.hasWaited };
     } catch (error) {
       if (!(error instanceof LockHeldError)) throw error;
+      holders.add(error.holder.id);
       // Another run's backup would not be held.
       const maySkip = config.isBackupOnly && config.backup.hold === undefined;
-      const stored = maySkip && (await findBackupOfHolder(error.holder, client, config, context));
+      const stored = maySkip && (await findBackupOfHolders(holders, client, config, context));
       if (stored) {
         recorder.record({ backupOfOtherRun: { name: stored.name, finishedAt: stored.finishedAt } });
         return skip('lock-held', `another run is in progress, and has stored ${stored.name}`);
       }
-      if (performance.now() - began >= getMaxWaitMs(config, error.holder)) throw error;
+      // The wait for a slow backup does not use up the wait for the run that follows it.
+      const since = isBackupOnly(error.holder) ? began : (runSeenAt ??= attemptedAt);
+      if (performance.now() - since >= getMaxWaitMs(config, error.holder)) throw error;
     }
   }
 }
 
 function getMaxWaitMs({ isBackupOnly: isOwnBackupOnly, lock, backup }: Config, other: LockHolder): number {
-  if (isOwnBackupOnly) return lock.waitMs || BACKUP_WAIT_MS;
   // The comparison and the backup each get BACKUP_TIMEOUT.
-  return isBackupOnly(other) ? 2 * backup.timeoutMs + BACKUP_OVERRUN_MS : 0;
+  if (isBackupOnly(other)) return Math.max(lock.waitMs, 2 * backup.timeoutMs + BACKUP_OVERRUN_MS);
+  return isOwnBackupOnly ? lock.waitMs || BACKUP_WAIT_MS : 0;
 }
 
 function describeLock(lock: Lock, { recorder }: RunContext): StepResult {
@@ -78,9 +86,9 @@ const STORE_TIMEOUT_MS = 30_000;
 /** The holder's backup is the newest one, unless a clock was wrong. */
 const MAX_MANIFESTS = 8;
 
-/** Finds the backup that the lock's holder has stored in this run's store. */
-async function findBackupOfHolder(
-  holder: LockHolder,
+/** Finds a backup that one of the lock's holders has stored in this run's store. */
+async function findBackupOfHolders(
+  holders: ReadonlySet<string>,
   client: ClusterClient,
   config: Config,
   { log, signal }: RunContext,
@@ -91,7 +99,7 @@ async function findBackupOfHolder(
     const store = await openStore(config.backup.store, cluster, limited);
     const newest = (await readCatalog(store)).filter(isComplete).slice(0, MAX_MANIFESTS);
     for await (const backup of validateInOrder({ store, cluster, clusterId: client.id }, newest))
-      if (backup.ok && backup.manifest.lock?.id === holder.id) return backup.manifest;
+      if (backup.ok && holders.has(backup.manifest.lock?.id ?? '')) return backup.manifest;
   } catch (error) {
     signal.throwIfAborted();
     if (isBug(error)) throw error;

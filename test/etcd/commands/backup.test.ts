@@ -11,6 +11,7 @@ import { holdCalls, startProxiedCluster } from '../../support/proxies/proxied-cl
 import { assertRunEnded, assertSteps } from '../../support/run/assertions.ts';
 import { assertUnlocked } from '../../support/run/lock.ts';
 import { hasMessage } from '../../support/run/log-lines.ts';
+import { getReport } from '../../support/run/report.ts';
 import { startWebhook } from '../../support/run/webhook.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
@@ -120,5 +121,30 @@ describe('the backup command', { concurrency: 3 }, () => {
     snapshot.release();
     assertRunEnded(await backup.finished, 0, 'ok');
     assertSteps(assertRunEnded(await run.finished, 0, 'ok'), { backup: 'done', compact: 'done' });
+  });
+
+  test('backups wait for a slow backup without a message, and let a waiting run go first', async () => {
+    await using proxied = await startProxiedCluster();
+    await using chat = await startWebhook();
+    await using folder = await scratchFolder('other-node');
+    await fill(proxied.cluster, HISTORY);
+    const env = proxied.env({ ...SHORT_LOCK, ...chat.env });
+    const snapshot = holdCalls(proxied, 'Maintenance/Snapshot');
+    await using slow = await startJob(env, BACKUP);
+    await snapshot.reached();
+    await using run = await startJob(env);
+    await using next = await startJob({ ...env, LOCK_WAIT: '1s' }, BACKUP);
+    // On another node's disk, no other backup can replace this one.
+    await using elsewhere = await startJob({ ...env, BACKUP_STORE: `file://${folder.path}` }, BACKUP);
+    for (const job of [run, next, elsewhere])
+      await job.waitForLine(() => job.lines.filter(isWaiting).length > 1);
+    snapshot.release();
+
+    assertRunEnded(await slow.finished, 0, 'ok');
+    const { revision } = assertRunEnded(await run.finished, 0, 'ok').backup ?? assert.fail();
+    assert.ok(Number(assertRunEnded(await elsewhere.finished, 0, 'ok').backup?.revision) > revision);
+    const { exitCode, backup } = getReport(await next.finished);
+    assert.ok(exitCode === 0 && (backup === undefined || backup.revision > revision));
+    assert.deepEqual(chat.take(), []);
   });
 });
