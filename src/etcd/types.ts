@@ -90,13 +90,13 @@ export interface HashKV {
 export type HashAgreement =
   | {
       kind: 'agreed';
-      /** Missing for HashKV. With `snapshots`, the hashes are the digests of src/bolt/digest.ts. */
-      method?: 'snapshots' | 'compaction';
+      /** With `snapshots`, the hashes are the digests of src/bolt/digest.ts. */
+      method: 'hashkv' | 'snapshots' | 'compaction';
       byMember: Readonly<Record<string, HashKV>>;
     }
   | {
       kind: 'mismatch';
-      method?: 'snapshots';
+      method: 'hashkv' | 'snapshots';
       byMember: Readonly<Record<string, HashKV>>;
       /** More than half of all voters, which have the same data. Empty if there is no such group. */
       majority: readonly string[];
@@ -113,9 +113,9 @@ export type HashAgreement =
       /** Set until the hashes of the candidates are known. */
       isDeferred?: true;
     }
-  | { kind: 'not-comparable'; message: string }
+  | { kind: 'not-comparable'; method: 'none'; message: string }
   /** `isDeferred`: the database is large, so a `Comparison` has to follow. */
-  | { kind: 'not-checked'; message: string; isDeferred?: true };
+  | { kind: 'not-checked'; method: 'none'; message: string; isDeferred?: true };
 
 export type Divergence = Extract<HashAgreement, { method: 'revisions' }>;
 
@@ -123,7 +123,15 @@ export const isDeferred = (hashes: HashAgreement): boolean => 'isDeferred' in ha
 
 /** Whether the comparison is finished, and was not of older data. A run changes nothing before that. */
 export const isCurrent = (hashes: HashAgreement): boolean =>
-  !isDeferred(hashes) && !(hashes.kind === 'agreed' && hashes.method === 'compaction');
+  !isDeferred(hashes) && hashes.method !== 'compaction';
+
+/** Whether the members differ, and a majority that lacks this member agrees. */
+export const isOutvoted = (hashes: HashAgreement, memberId: string): boolean =>
+  hashes.kind === 'mismatch' && hashes.majority.length > 0 && !hashes.majority.includes(memberId);
+
+/** Whether the members differ, and the finished comparison does not show who is right. */
+export const lacksMajority = (hashes: HashAgreement): boolean =>
+  hashes.kind === 'mismatch' && hashes.majority.length === 0 && !isDeferred(hashes);
 
 /**
  * The key `compact_rev_key`, in which kube-apiserver notes what it compacted. If it cannot be read it is `unknown`, not

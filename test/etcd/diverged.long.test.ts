@@ -32,7 +32,7 @@ async function compareOften(cluster: Cluster, isDone: (round: number) => boolean
   for (let round = 0; !isDone(round); round += 1) {
     using client = await discover(config.etcd, new AbortController().signal);
     const { hashes } = await inspect(client, { consistencyCheck: true, dataDir: undefined });
-    const result = hashes.kind === 'mismatch' ? `mismatch by ${hashes.method ?? 'hashkv'}` : hashes.kind;
+    const result = hashes.kind === 'mismatch' ? `mismatch by ${hashes.method}` : hashes.kind;
     results[result] = (results[result] ?? 0) + 1;
   }
   return results;

@@ -26,6 +26,7 @@ import { findDivergence } from './revisions.ts';
 
 const DEFERRED: HashAgreement = {
   kind: 'not-checked',
+  method: 'none',
   message: 'no snapshot was compared',
   isDeferred: true,
 };
@@ -39,9 +40,10 @@ export async function compareQuickly(
   membership: Membership & Pick<ClusterStatus, 'compactRevision'>,
   consistencyCheck: boolean,
 ): Promise<HashAgreement> {
-  if (!consistencyCheck) return { kind: 'not-checked', message: 'CONSISTENCY_CHECK is false' };
+  if (!consistencyCheck)
+    return { kind: 'not-checked', method: 'none', message: 'CONSISTENCY_CHECK is false' };
   if (getVoters(membership).length === 1)
-    return { kind: 'not-checked', message: 'there is only one voting member' };
+    return { kind: 'not-checked', method: 'none', message: 'there is only one voting member' };
   const divergence = await findDivergence(client, membership, membership.compactRevision);
   const voters = listCompared(membership, divergence);
   if (voters.every(({ status }) => (status?.dbSizeInUse ?? 0) < SMALL_DATABASE_BYTES))
@@ -56,7 +58,7 @@ export async function compareQuickly(
 }
 
 const getDivergence = ({ hashes }: ClusterStatus): Divergence | undefined =>
-  'candidates' in hashes ? hashes : undefined;
+  hashes.method === 'revisions' ? hashes : undefined;
 
 /** The voters that respond, and that can still be in a majority. The leader is last. */
 const listCompared = ({ members, leaderId }: Membership, divergence: Divergence | undefined): Member[] =>
@@ -73,7 +75,11 @@ function conclude(
   if (divergence === undefined) return hashes;
   const { isDeferred: _, ...found } = divergence;
   const agreeing =
-    hashes.kind === 'agreed' ? Object.keys(hashes.byMember) : 'majority' in hashes ? hashes.majority : [];
+    hashes.kind === 'agreed'
+      ? Object.keys(hashes.byMember)
+      : hashes.kind === 'mismatch'
+        ? hashes.majority
+        : [];
   const compared = client.members.filter(({ id }) => id in found.byMember);
   return { ...found, ...judge(client, compared, [agreeing], found.message) };
 }
@@ -197,7 +203,7 @@ export class Comparison {
   }
 }
 
-const DAMAGED: HashAgreement = { kind: 'not-checked', message: 'a database is damaged' };
+const DAMAGED: HashAgreement = { kind: 'not-checked', method: 'none', message: 'a database is damaged' };
 
 /** At NOSPACE there are no writes for HashKV to block. It is faster than the streams, unless the files are not in the page cache. */
 export const isWorthStreaming = (cluster: Pick<ClusterStatus, 'alarms'>): boolean => !isAtNoSpace(cluster);
@@ -233,18 +239,21 @@ async function findObstacle(
 ): Promise<HashAgreement | undefined> {
   try {
     const isBusy = leaderId !== undefined && (await isRunInProgress(client));
-    return isBusy ? { kind: 'not-checked', message: 'another run is in progress' } : undefined;
+    return isBusy
+      ? { kind: 'not-checked', method: 'none', message: 'another run is in progress' }
+      : undefined;
   } catch (error) {
     const reason = toEtcdError(error);
     if (reason.code === 'access') throw accessDeniedError('the lock', reason);
     const message = `the members' data was not compared, because a run may be in progress: ${reason.message}`;
-    return { kind: 'not-comparable', message };
+    return { kind: 'not-comparable', method: 'none', message };
   }
 }
 
 /** People run `status` when a cluster is struggling. Only a run accepts the cost of HashKV then. */
 const NOT_STREAMED: HashAgreement = {
   kind: 'not-comparable',
+  method: 'none',
   message:
     "the members' data was not compared: a snapshot was interrupted or too slow, and HashKV could block writes. Check the network and " +
     "the members' disks",

@@ -46,7 +46,11 @@ export async function compareByHashKV(
     );
   } catch (error) {
     const { message } = toEtcdError(error);
-    return { kind: 'not-comparable', message: `the members' hashes could not be compared: ${message}` };
+    return {
+      kind: 'not-comparable',
+      method: 'none',
+      message: `the members' hashes could not be compared: ${message}`,
+    };
   }
 }
 
@@ -131,11 +135,11 @@ export function groupByHash(
 ): Exclude<HashAgreement, { method: 'revisions' }> {
   const hashed = voters.filter(({ id }) => id in byMember);
   const groups = Map.groupBy(hashed, ({ id }) => byMember[id]?.hash);
-  if (groups.size <= 1) return { kind: 'agreed', byMember };
+  if (groups.size <= 1) return { kind: 'agreed', method: 'hashkv', byMember };
   const differences = [...groups]
     .map(([hash, group]) => `${hash} at ${group.map(formatMember).join(', ')}`)
     .join('; ');
   const ids = [...groups.values()].map((group) => group.map(({ id }) => id));
   const finding = `the members do not have the same data: their hashes at the same revision differ (${differences})`;
-  return { kind: 'mismatch', byMember, ...judge(cluster, hashed, ids, finding) };
+  return { kind: 'mismatch', method: 'hashkv', byMember, ...judge(cluster, hashed, ids, finding) };
 }

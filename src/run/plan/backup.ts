@@ -1,5 +1,12 @@
 import { formatRules, keepsAll } from '../../backup/retention.ts';
-import { type ClusterStatus, formatMember, getVoters, isDeferred, type Member } from '../../etcd/types.ts';
+import {
+  type ClusterStatus,
+  formatMember,
+  getVoters,
+  isOutvoted,
+  lacksMajority,
+  type Member,
+} from '../../etcd/types.ts';
 import { type Decision, type Policy, proceed, refuse, skip } from './decision.ts';
 import { listBackupDoubts, listCorruptAlarms } from './health.ts';
 
@@ -34,7 +41,9 @@ export function rankBackupSources(cluster: ClusterStatus): BackupSource[] {
   const members = rankMembers(cluster);
   const trusted = members.filter(
     (member) =>
-      !isDamaged(member, cluster) && !hasCorruptAlarm(member, cluster) && !isOutvoted(member, cluster),
+      !isDamaged(member, cluster) &&
+      !hasCorruptAlarm(member, cluster) &&
+      !isOutvoted(cluster.hashes, member.id),
   );
   const candidates = trusted.length > 0 ? trusted : members.slice(0, 1);
   return candidates.map((member) => ({ member, doubts: listSourceDoubts(member, cluster) }));
@@ -45,17 +54,18 @@ export function rankBackupSources(cluster: ClusterStatus): BackupSource[] {
  * member that is damaged, that a CORRUPT alarm names, or whose data differs from the majority's, comes last.
  */
 function rankMembers(cluster: ClusterStatus): Member[] {
+  const { hashes } = cluster;
   const rank = (member: Member): number[] => {
     const unhealthy = member.problem !== undefined;
     const leads = member.id === cluster.leaderId;
     return [
       Number(isDamaged(member, cluster)),
       Number(hasCorruptAlarm(member, cluster)),
-      Number(isOutvoted(member, cluster)),
-      Number('candidates' in cluster.hashes && !cluster.hashes.candidates.includes(member.id)),
+      Number(isOutvoted(hashes, member.id)),
+      Number(hashes.method === 'revisions' && !hashes.candidates.includes(member.id)),
       Number(unhealthy),
       // Without a comparison, a follower that is behind may have lost writes.
-      Number(leads && !unhealthy && cluster.hashes.kind !== 'not-comparable'),
+      Number(leads && !unhealthy && hashes.kind !== 'not-comparable'),
       -(member.status?.revision ?? 0),
       -(member.status?.raftAppliedIndex ?? 0),
       Number(leads),
@@ -76,21 +86,16 @@ const hasCorruptAlarm = ({ id }: Member, cluster: ClusterStatus): boolean =>
 
 const isDamaged = ({ id }: Member, { damaged }: ClusterStatus): boolean => damaged?.[id] !== undefined;
 
-const isOutvoted = ({ id }: Member, { hashes }: ClusterStatus): boolean =>
-  hashes.kind === 'mismatch' && hashes.majority.length > 0 && !hashes.majority.includes(id);
-
 function listSourceDoubts(member: Member, cluster: ClusterStatus): string[] {
   const { hashes } = cluster;
   return [
     ...(hasCorruptAlarm(member, cluster)
       ? ['it has a CORRUPT alarm, and no other voting member responds']
       : []),
-    ...(isOutvoted(member, cluster)
+    ...(isOutvoted(hashes, member.id)
       ? ['the majority has different data, but none of its members is usable']
       : []),
-    ...(hashes.kind === 'mismatch' && hashes.majority.length === 0 && !isDeferred(hashes)
-      ? ['no majority has the same data, so this copy may be the wrong one']
-      : []),
+    ...(lacksMajority(hashes) ? ['no majority has the same data, so this copy may be the wrong one'] : []),
     ...(member.problem === undefined ? [] : [`it is unhealthy: ${member.problem.message}`]),
   ];
 }

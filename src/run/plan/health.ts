@@ -81,11 +81,10 @@ export function formatMemberById(cluster: Pick<ClusterStatus, 'members'>, member
 
 /** How the members' data was compared, and up to which revision. Undefined if it was not. */
 export function summarizeComparison({ hashes }: Pick<ClusterStatus, 'hashes'>) {
-  if (!('byMember' in hashes)) return undefined;
+  if (hashes.method === 'none') return undefined;
   const all: { revision: number }[] = Object.values(hashes.byMember);
-  const method = hashes.method ?? ('hashkv' as const);
   return {
-    method,
+    method: hashes.method,
     revision: all[0] && Math.min(...all.map(({ revision }) => revision)),
     members: all.length,
   };
@@ -99,8 +98,8 @@ const METHODS = {
 };
 
 export function describeComparison({ hashes }: Pick<ClusterStatus, 'hashes'>): string {
-  if (!('byMember' in hashes))
+  if (hashes.method === 'none')
     return `data not compared${hashes.kind === 'not-checked' ? `: ${hashes.message}` : ''}`;
-  const { method = 'hashkv', revision } = summarizeComparison({ hashes }) ?? {};
-  return `compared up to revision ${revision} by ${METHODS[method]}${hashes.kind === 'mismatch' ? ', and the members differ' : ''}`;
+  const revision = summarizeComparison({ hashes })?.revision;
+  return `compared up to revision ${revision} by ${METHODS[hashes.method]}${hashes.kind === 'mismatch' ? ', and the members differ' : ''}`;
 }

@@ -83,7 +83,7 @@ export function fakeCluster(members: readonly Member[], changes: Partial<Cluster
     downgrade: { kind: 'none' },
     compactRevKey: { kind: 'absent' },
     compactRevision: 40_000,
-    hashes: { kind: 'agreed', byMember: {} },
+    hashes: { kind: 'agreed', method: 'hashkv', byMember: {} },
     warnings: [],
     ...changes,
   };
@@ -96,6 +96,7 @@ export function removeLeader({ leaderId: _leader, ...view }: ClusterStatus): Clu
 /** A hash mismatch in which the members of `majority` agree. Without arguments, there is no majority. */
 export const fakeHashMismatch = (...majority: string[]): Extract<HashAgreement, { kind: 'mismatch' }> => ({
   kind: 'mismatch',
+  method: 'hashkv',
   byMember: {},
   majority: majority.map(toMemberId),
   message: 'the members do not have the same data',

@@ -33,9 +33,10 @@ const BACKUP_REVISION = 110;
 
 const a = fakeMember('a');
 const byMember = { [toMemberId('a')]: REPORTED, [toMemberId('b')]: REPORTED, [toMemberId('c')]: REPORTED };
-const agreed: HashAgreement = { kind: 'agreed', byMember };
+const agreed: HashAgreement = { kind: 'agreed', method: 'hashkv', byMember };
 const mismatch = (...majority: string[]): HashAgreement => ({
   kind: 'mismatch',
+  method: 'hashkv',
   byMember: { ...byMember, [toMemberId('c')]: OTHER },
   majority: majority.map(toMemberId),
   message: 'they differ',
@@ -62,9 +63,12 @@ describe("a backup's hash and those of the members", () => {
       compare(agreed, OTHER, { file: { ...FILE, ...changes } });
     const different = { 'all members': compare(agreed, OTHER), 'the majority': compare(differing, OTHER) };
     const incomparable = {
-      'no hash was requested': compare({ kind: 'not-checked', message: 'disabled' }, OTHER),
-      'the members could not be compared': compare({ kind: 'not-comparable', message: 'a lag' }, OTHER),
-      'no member responded': compare({ kind: 'agreed', byMember: {} }, OTHER),
+      'no hash was requested': compare({ kind: 'not-checked', method: 'none', message: 'disabled' }, OTHER),
+      'the members could not be compared': compare(
+        { kind: 'not-comparable', method: 'none', message: 'a lag' },
+        OTHER,
+      ),
+      'no member responded': compare({ kind: 'agreed', method: 'hashkv', byMember: {} }, OTHER),
       'no majority': compare(mismatch(), OTHER),
       'a source outside of the majority': compare(differing, OTHER, { source: fakeMember('c') }),
       'the hash of the last compaction': withFile({ revision: 100, compactRevision: 100 }),
@@ -92,7 +96,10 @@ describe('chooseHashRevisions', () => {
     const file = { revision: 120, compactRevision: 60 };
     const own = { revision: BACKUP_REVISION, compactRevision: 60 };
     assert.deepEqual(chooseRevisions(agreed, { file }), own);
-    assert.deepEqual(chooseRevisions({ kind: 'not-checked', message: 'one member' }, { file }), own);
+    assert.deepEqual(
+      chooseRevisions({ kind: 'not-checked', method: 'none', message: 'one member' }, { file }),
+      own,
+    );
   });
 
   test("no hash is computed if the backup's own revision was compacted", () => {
@@ -118,6 +125,7 @@ const STRUCTURE: Structure = {
 
 const reporting = (hash: HashKV): HashAgreement => ({
   kind: 'agreed',
+  method: 'hashkv',
   byMember: { [toMemberId('a')]: hash },
 });
 
@@ -156,7 +164,7 @@ describe('the hash of a backup', () => {
   });
 
   test("the manifest has the backup's hash if no hashes were requested from the members", () => {
-    assert.deepEqual(findHash({ kind: 'not-checked', message: 'one member' }), EMPTY_HASH);
+    assert.deepEqual(findHash({ kind: 'not-checked', method: 'none', message: 'one member' }), EMPTY_HASH);
   });
 
   test('the manifest has no hash if its revision was compacted meanwhile, or no key exists', () => {

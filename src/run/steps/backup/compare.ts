@@ -8,6 +8,8 @@ import {
   type HashAgreement,
   type HashKV,
   isDeferred,
+  isOutvoted,
+  lacksMajority,
   type Member,
 } from '../../../etcd/types.ts';
 import type { Run } from '../../context.ts';
@@ -52,8 +54,7 @@ export async function compareWithMembers(
   if (isDeferred(comparison.cluster.hashes)) {
     await comparison.finish(hashKV?.revision ?? revision, limit);
     const { hashes } = comparison.cluster;
-    if (hashes.kind === 'mismatch' && hashes.majority.length > 0 && !hashes.majority.includes(member.id))
-      throw new OutvotedSource(member);
+    if (isOutvoted(hashes, member.id)) throw new OutvotedSource(member);
     if (hashes.kind === 'agreed' && hashes.method === 'snapshots') return;
   }
   const result = file && compareHashes(comparison.cluster, member, file, hashKV);
@@ -78,7 +79,7 @@ export async function findMemberHash(
   limit: AbortSignal,
 ): Promise<HashKV | undefined> {
   const pick = (hashes: HashAgreement): HashKV | undefined => {
-    const hash = 'byMember' in hashes && hashes.method === undefined ? hashes.byMember[member.id] : undefined;
+    const hash = hashes.method === 'hashkv' ? hashes.byMember[member.id] : undefined;
     return hash && hash.revision <= revision ? hash : undefined;
   };
   const mayAsk =
@@ -148,17 +149,15 @@ function findExpectedHash(
   source: Member,
   file: FileRevisions,
 ): { kind: 'known'; hash: HashKV } | NotComparable {
-  if (hashes.kind === 'not-checked' || hashes.kind === 'not-comparable')
-    return toNotComparable(hashes.message);
-  if (hashes.method !== undefined)
+  if (hashes.method === 'none') return toNotComparable(hashes.message);
+  if (hashes.method !== 'hashkv')
     return toNotComparable('the members were not compared by HashKV of their current data');
-  if (hashes.kind === 'mismatch' && hashes.majority.length === 0)
-    return toNotComparable('no majority of the members has the same data');
+  if (lacksMajority(hashes)) return toNotComparable('no majority of the members has the same data');
   const [memberId = ''] = hashes.kind === 'mismatch' ? hashes.majority : Object.keys(hashes.byMember);
   const hash = hashes.byMember[memberId];
   if (hash === undefined) return toNotComparable('no member returned its hash');
   // There is no better member. The report mentions that.
-  if (hashes.kind === 'mismatch' && !hashes.majority.includes(source.id))
+  if (isOutvoted(hashes, source.id))
     return toNotComparable(`${formatMember(source)} does not belong to the majority that has the same data`);
   // For the revision of a compaction, etcd returns the hash that it computed before that compaction.
   if (file.compactRevision > hash.compactRevision && file.compactRevision === file.revision)

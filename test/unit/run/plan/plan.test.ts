@@ -34,7 +34,7 @@ const listMemberVerdicts = ({ members }: Plan) => members.map(({ decision }) => 
 const withStatus = (status: Partial<MemberStatus>) => three([fakeMember('b', { status })]);
 
 test('a healthy cluster is backed up, pruned, compacted and defragmented without a warning', () => {
-  const unchecked = three([], { hashes: { kind: 'not-checked', message: 'disabled' } });
+  const unchecked = three([], { hashes: { kind: 'not-checked', method: 'none', message: 'disabled' } });
   for (const cluster of [three(), fakeCluster([fakeMember('a')]), unchecked]) {
     const before = structuredClone(cluster);
     const planned = plan(cluster);
@@ -131,7 +131,10 @@ const ASSUMED_QUOTA = {
 test('a learner that is down, incomparable hashes, an unknown quota and NOSPACE are only warnings', (t) => {
   const cases: [ClusterStatus, Code, Environment?][] = [
     [three([{ ...fakeDownMember('d'), learner: true }]), 'member-unreachable'],
-    [three([], { hashes: { kind: 'not-comparable', message: 'no hash' } }), 'members-not-compared'],
+    [
+      three([], { hashes: { kind: 'not-comparable', method: 'none', message: 'no hash' } }),
+      'members-not-compared',
+    ],
     [three([], ASSUMED_QUOTA), 'quota-unknown'],
     [three([], NOSPACE), 'etcd-nospace'],
     [three([], NOSPACE), 'etcd-nospace', { ALARM_DISARM: 'false' }],
