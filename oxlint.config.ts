@@ -41,7 +41,7 @@ const RESTORE_PLAN_RULE = {
     '../**',
     '!node:{crypto,path}',
     '!../ticket.ts',
-    '!../../{errors,backup/loss/compare,backup/loss/formats,backup/loss/knowledge,backup/loss/measure,etcd/versions,kubernetes/encryption,util/format,util/json}.ts',
+    '!../../{errors,backup/loss/compare,backup/loss/formats,backup/loss/knowledge,backup/loss/measure,etcd/join-command,etcd/versions,kubernetes/encryption,util/format,util/json}.ts',
   ],
   allowTypeImports: true,
   message: 'The decisions of a restore are computed from plain data: gather the facts in the caller.',

@@ -118,7 +118,7 @@ export const CODE_GROUPS = {
     'restore-cluster-healthy': ['A restore would discard the data of a healthy etcd.', 'If etcd is full, [start a run](operations.md#a-full-database). If its data is wrong, [replace the cluster](restore.md#replace-a-healthy-cluster) or [one member](troubleshooting.md#replace-a-member).'],
     'restore-join-instead': ['The other members have a quorum, or could not be asked.', 'Run `restore --join` on the broken node. If they could not be asked, first [check their certificates](troubleshooting.md#peers-reject-each-other).'],
     'restore-other-cluster': ['The backup is of another cluster.', 'Use another backup, or add `--another-cluster`.'],
-    'restore-newer-data': ['Another member has newer data, or the running cluster is behind a member or a backup.', 'Restore from the newest data, as the message says.'],
+    'restore-newer-data': ['Another member has newer data, another node has or may have a newer backup, or the running cluster is behind a member or a backup.', 'Restore from the newest data, or name the source, as the message says.'],
     'restore-version-mismatch': ["This node's etcd does not match the version of the data or the cluster.", 'Use the version of etcd that the message names.'],
     'restore-keys-missing': ['This node lacks the PKI or the encryption key of the backup.', 'Copy the files here, or use a backup with `BACKUP_FILES`.'],
     'restore-unfinished': ['An earlier restore or undo on this node is not finished.', 'Finish it with `restore`, or go back with `restore --undo`.'],

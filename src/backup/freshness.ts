@@ -1,6 +1,5 @@
 import { DAY_MS, HOUR_MS } from '../util/async.ts';
 import { type CatalogEntry, isComplete } from './catalog.ts';
-import type { Manifest } from './manifest.ts';
 import { type BadBackup, type Repository, validateNewestFirst } from './validate.ts';
 
 // Decides whether a cluster's backups are current, for `status`, `check` and `fleet`.
@@ -47,7 +46,7 @@ const RHYTHM_DAYS = 7;
  * @param entries the listing from the backup of `manifest` on, newest first
  */
 export function findAgeLimitMs(
-  manifest: Pick<Manifest, 'overdueAfterMs'> | undefined,
+  manifest: { overdueAfterMs?: number | undefined } | undefined,
   entries: readonly CatalogEntry[],
 ): number {
   if (manifest?.overdueAfterMs !== undefined) return manifest.overdueAfterMs;

@@ -154,6 +154,8 @@ const FIELDS = object({
   sharesName: FLAG,
   /** BACKUP_OVERDUE_AFTER, for commands that lack the run's settings; missing if it is not set. */
   overdueAfterMs: optional(COUNT),
+  /** Set if the members differed: those that a majority disagreed with. Empty if there was no majority. */
+  oddMembers: optional(list(ID, MAX_PROBLEMS)),
   /** What was wrong with the cluster when the backup was taken, in words. */
   problems: list(STRING, MAX_PROBLEMS),
   createdBy: object({ name: oneOf('etcd-upkeep'), version: STRING }),

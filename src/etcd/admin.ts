@@ -1,6 +1,6 @@
 import type { Etcd3 } from 'etcd3';
 import type { Connection, EtcdSettings, Permit } from './client/connection.ts';
-import { readValue } from './client/keys.ts';
+import { getPrefixEnd, readLocalRange, readValue } from './client/keys.ts';
 import { listAlarms } from './client/maintenance.ts';
 import { toAlarm, toDecimalId, toHexId } from './client/responses.ts';
 import { readStatusOnce } from './client/status.ts';
@@ -30,8 +30,6 @@ export interface MemberState {
   clusterId: string;
   memberId: string;
   revision: number;
-  /** The index of the last Raft entry in the data. */
-  appliedIndex: number;
   members: readonly ClusterMember[];
   alarms: readonly Alarm[];
 }
@@ -106,12 +104,7 @@ export class AdminClient implements Disposable {
   async readState(): Promise<MemberState> {
     const { connection } = this;
     const alarms = await listAlarms(connection);
-    const {
-      clusterId,
-      memberId,
-      revision,
-      raftAppliedIndex: appliedIndex,
-    } = await readStatusOnce(connection);
+    const { clusterId, memberId, revision } = await readStatusOnce(connection);
     const list = await connection.call((options) => connection.rpc.listMembers({}, options));
     const members = list.members.map(({ ID, name, peerURLs, clientURLs, isLearner }) => ({
       id: toHexId(ID),
@@ -120,7 +113,7 @@ export class AdminClient implements Disposable {
       clientUrls: clientURLs,
       isLearner,
     }));
-    return { clusterId, memberId, revision, appliedIndex, members, alarms };
+    return { clusterId, memberId, revision, members, alarms };
   }
 
   /** Adds a learner. @returns its member ID */
@@ -157,6 +150,17 @@ export class AdminClient implements Disposable {
   /** Reads the member's own copy of a key. */
   async get(key: string): Promise<string | undefined> {
     return (await readValue(this.connection, Buffer.from(key)))?.toString();
+  }
+
+  /** Reads the member's own copies of the values below a prefix, up to a hundred. */
+  async list(prefix: string): Promise<string[]> {
+    const key = Buffer.from(prefix);
+    const { kvs } = await readLocalRange(this.connection, {
+      key,
+      range_end: getPrefixEnd(key),
+      limit: '100',
+    });
+    return kvs.map(({ value }) => String(value));
   }
 
   async put(key: string, value: string, ttlSeconds?: number): Promise<void> {

@@ -50,6 +50,8 @@ export interface ListedMember {
   learner: boolean;
   /** The client URLs as the member advertises them, not validated. */
   clientUrls: readonly string[];
+  /** Not validated either. The guard's probe does not read them. */
+  peerUrls?: readonly string[];
 }
 
 export interface Member extends ListedMember {
@@ -220,6 +222,8 @@ export interface ClusterStatus {
   /** The last restore; undefined if none is recorded, or its key could not be read. */
   lineage?: Lineage | undefined;
   hashes: HashAgreement;
+  /** The members that the last backups are from, newest first. Set only if no majority agrees. */
+  lastSources?: readonly string[];
   /** The damage that a snapshot has shown in a member's database, by member ID. */
   damaged?: Readonly<Record<string, string>>;
   /** The recent defragmentations, newest first. */

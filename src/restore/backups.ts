@@ -1,4 +1,3 @@
-import { join, relative } from 'node:path';
 import { isComplete } from '../backup/catalog.ts';
 import { summarizeLoss, toLossHold } from '../backup/loss/advice.ts';
 import { toFacts } from '../backup/loss/compare.ts';
@@ -10,7 +9,7 @@ import { validateInOrder } from '../backup/validate.ts';
 import { TRAILER_BYTES } from '../backup/verify.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
-import { formatWarning, isFailure, withCode } from '../errors.ts';
+import { Failure, formatWarning, isFailure, withCode } from '../errors.ts';
 import { readRecords } from '../repository/losses.ts';
 import {
   type ListedRepository,
@@ -46,6 +45,7 @@ export interface ListedBackup {
   store: 'first' | 'copy' | 'both';
   /** The size of the unpacked snapshot. */
   bytes: number;
+  overdueAfterMs?: number | undefined;
   facts: BackupFacts;
 }
 
@@ -97,9 +97,24 @@ export async function listRestorableBackups(
   }));
 }
 
-/** Like `listRestorableBackups`, without looking for a loss of data. */
-export const listBackups = async (context: CommandContext): Promise<ListedBackup[]> =>
-  readBackups(await searchStores(loadStoreSettings(context.env), context), context);
+/** Like `listRestorableBackups`, for a decision that can do without them. */
+export const tryListBackups = (context: CommandContext, clusterId?: string): Promise<RestorableBackup[]> =>
+  listRestorableBackups(context, clusterId).catch((error: unknown) => {
+    if (!(error instanceof Failure) || context.signal.aborted) throw error;
+    if (isStoreUnmounted(context.env)) context.note(error.message);
+    return [];
+  });
+
+/** Lists without looking for a loss of data. A store that cannot be read is ignored: it is reported where a backup is needed. */
+export async function listBackupsQuietly(caller: CommandContext): Promise<ListedBackup[]> {
+  const context = { ...caller, note: () => undefined };
+  try {
+    return await readBackups(await searchStores(loadStoreSettings(context.env), context), context);
+  } catch (error) {
+    if (!(error instanceof Failure) || context.signal.aborted) throw error;
+    return [];
+  }
+}
 
 const describeChoice = (held: string, newest: string): string =>
   `no backup is the default: applications were deleted after ${held}, which is over a week older than the newest backup. ` +
@@ -141,6 +156,7 @@ async function readBackups(
             memberId: member.id,
             store: which,
             bytes,
+            overdueAfterMs: one.manifest.overdueAfterMs,
             facts: toFacts(one.manifest),
           });
         }
@@ -184,19 +200,4 @@ async function tryReadKnowledge(
     if (!isFailure(error, 'backup')) throw error;
     return { ...EMPTY_STORE, listing };
   }
-}
-
-/** Says that the backups on other nodes' disks are out of sight. Empty if the store is a bucket. */
-export function describeNodeStore(root: string, { env, storeChoice }: CommandContext): string {
-  const { store } = loadStoreSettings(env);
-  if (store.kind !== 'file' || storeChoice === 'copy' || isStoreUnmounted(env)) return '';
-  const directory = store.directory.startsWith(root)
-    ? join('/', relative(root, store.directory))
-    : store.directory;
-  const second = env.BACKUP_COPY_STORE ? ', and those in the second store,' : '';
-  return (
-    `Only the backups in ${directory} on this node${second} are visible. If other nodes keep backups on their ` +
-    'own disks, they may have newer ones: run etcd-upkeep list there. If your backups have moved to a PVC or a ' +
-    'bucket, see docs/restore.md#find-the-backups\n\n'
-  );
 }

@@ -5,10 +5,11 @@ import { canPrompt, confirm } from '../cli/prompt.ts';
 import { Failure } from '../errors.ts';
 import type { RestoreOrigin } from '../etcd/restore-keys.ts';
 import { findNodeStore } from '../repository/node-directory.ts';
+import { describeNodeStore } from '../repository/other-nodes.ts';
 import { DAY_MS } from '../util/async.ts';
 import { formatAge } from '../util/format.ts';
 import type { RestoreArguments } from './arguments.ts';
-import { describeNodeStore } from './backups.ts';
+import { listBackupsQuietly } from './backups.ts';
 import { checkClusterAccess } from './cluster/client.ts';
 import { checkVersion } from './cluster/join.ts';
 import { listReplaced } from './cluster/records.ts';
@@ -46,6 +47,7 @@ import {
   describeRecoveryPlan,
   listNextSteps,
 } from './plan/text.ts';
+import { findOddMembers, refuseOlderBackup } from './preflight/better-data.ts';
 import { checkCertificates } from './preflight/certificates.ts';
 import { checkRequirements, planRestore } from './preflight/checks.ts';
 import { isOnAnotherDisk, refuseChangedDataDirectory } from './preflight/data-directory.ts';
@@ -104,6 +106,7 @@ async function planBackup(
 ): Promise<Journal> {
   const now = new Date();
   const which = await selectBackup(given, context);
+  if (which === 'latest') await refuseOlderBackup(target, first, given, context);
   const snapshot = await findSnapshotOnNode(target.node, which, context);
   await checkRequirements([snapshot.name], context);
 
@@ -116,6 +119,9 @@ async function planBackup(
   if (files?.files.some(({ path }) => path.endsWith('/sa.pub'))) plan.foreignTokens = [];
 
   const diagnosis = await diagnoseWithBackupMembers(target, first, plan);
+  // kubeadm's first node may learn only from the backup that it has peers.
+  if ((which === 'latest' || given.isDefault) && diagnosis.peers.length > first.peers.length)
+    await refuseOlderBackup(target, diagnosis, given, context);
   if (!given.replaceHealthy) refuseHealthy(await checkForNewerData(target, diagnosis, context));
   refuseForceNewCluster(target.member, diagnosis.peers.length > 0);
   const [best] = await readPeerRevisions(target, diagnosis.clusters, true);
@@ -231,7 +237,9 @@ async function planRecovery(
       String(own.damage),
       `To compare its database with the other sources, run etcd-upkeep restore in a terminal. Or restore the file ${target.node.toHostPath(own.database)}`,
     );
-  const [best] = await readPeerRevisions(target, diagnosis.clusters);
+  const peers = await readPeerRevisions(target, diagnosis.clusters);
+  const odd = peers[0] ? await findOddMembers(target, diagnosis, await listBackupsQuietly(context)) : [];
+  const best = peers.find(({ peer }) => !odd.includes(peer.id));
   refuseNewerPeer(own, best, given.replaceHealthy);
   refuseForceNewCluster(target.member, diagnosis.peers.length > 0);
   await checkCertificates(target, now);

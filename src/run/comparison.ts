@@ -2,6 +2,7 @@ import { isWorthStreaming } from '../etcd/cluster/consistency.ts';
 import { type ClusterStatus, isCurrent, isDeferred } from '../etcd/types.ts';
 import type { Run } from './context.ts';
 import { expectsChange } from './plan/predict.ts';
+import { takeTurns } from './turns.ts';
 
 // When a run compares a large database. It streams each member at most once: the backup is the stream of its source.
 
@@ -12,6 +13,7 @@ import { expectsChange } from './plan/predict.ts';
 export async function compareBeforeBackup(run: Run): Promise<void> {
   const { comparison, config } = run;
   if (!isCurrent(run.cluster.hashes) && expectsChange(run.cluster, run.plan, config)) comparison.defer();
+  await takeTurns(run);
   if (!isDeferred(run.cluster.hashes)) return;
   const source = run.plan.sources[0]?.member;
   await streamMissing(run, run.cluster, source?.id);

@@ -125,3 +125,49 @@ for (const [name, { size, faults, absent = 0, hasMajority, mebibytes = 0 }] of O
     await cluster.leader();
     await checkAllStates(t, cluster, hasMajority ? odd : []);
   });
+
+describe('without a majority, runs take turns', { concurrency: 1 }, () => {
+  const CASES: Record<string, { faults: Fault[]; mebibytes?: number; nodes?: string[] }> = {
+    'one member is behind, and one absent': { faults: ['behind'] },
+    'with backups on node disks': { faults: ['behind'], nodes: ['cp-1', 'cp-2'] },
+    'one member is ahead, with a large database': { faults: [AHEAD], mebibytes: 40 },
+    'all three differ': { faults: ['behind', AHEAD] },
+    'all three differ, and two have the same revision of a large database': {
+      faults: ['behind', 'behind'],
+      mebibytes: 40,
+    },
+  };
+  for (const [name, { faults, mebibytes = 0, nodes = ['cp-1'] }] of Object.entries(CASES))
+    test(name, async (t) => {
+      await using cluster = await startCluster({ size: 3 });
+      if (mebibytes > 0)
+        await fill(cluster, { keys: 2 * mebibytes, valueBytes: 2 ** 19, compressible: true });
+      let night = 0;
+      async function run() {
+        const node = nodes[(night += 1) % nodes.length] ?? '';
+        const own = {
+          NODE_NAME: node,
+          BACKUP_STORE: `${cluster.folder}/${node}`,
+          ETCDCTL_DIAL_TIMEOUT: '1s',
+        };
+        return getReport(await runJob({ ...maintain(cluster), ...own }));
+      }
+      for (const _ of nodes) await run();
+      for (const [index, fault] of faults.entries()) await FAULTS[fault](cluster.member(index));
+      const present = cluster.members.slice(0, faults.length + 1);
+      await cluster.moveLeaderTo(cluster.member(faults.length)).catch(String); // it may lead already
+      for (const member of cluster.members.slice(present.length)) await member.stop();
+
+      for (let round = 0; round < 2; round += 1) {
+        const reports = [];
+        for (const _ of present) reports.push(await run());
+        const sources = reports.map(({ backup }) => backup?.member.name ?? '');
+        t.diagnostic(sources.join());
+        assert.deepEqual(sources.toSorted(), present.map((member) => member.name).toSorted());
+        for (const report of reports) {
+          assertSteps(report, { backup: 'done', prune: 'refused' });
+          assert.ok(!report.warningCodes.includes('data-loss-suspected'), report.warnings.join());
+        }
+      }
+    });
+});

@@ -95,6 +95,7 @@ export const TIERS = {
       'kubeadm-burst.long',
       'kubeadm-node-disks.long',
       'kubeadm-nospace.long',
+      'kubeadm-older-backup.long',
       'kubeadm-overlay.long',
       'kubeadm-pause.long',
       'kubeadm-power-cut.long',

@@ -181,6 +181,11 @@ test('fleet reads the forecast and the age limit in a manifest of 0.6.1', async 
   assert.partialDeepStrictEqual(clusters, [{ daysUntilFull: 140.7, maxAgeSeconds: 170 * 3600 }]);
 });
 
+test('the odd member in a record of 0.6.3 still opens', async () => {
+  const text = await readFile(join(locateRelease('0.6.3'), 'odd-record.json'), 'utf8');
+  assert.deepEqual(parseNodeRecord(text), JSON.parse(text));
+});
+
 test('every field of every released manifest still opens, including the clocks of 8238ff69', async () => {
   const files = globSync(join(RELEASED, '**/prod/*.{db,zst,age}.json'));
   assert.ok(files.some((file) => file.includes('8238ff69/clocks/')));

@@ -8,7 +8,7 @@ import { countKeys, describeMissingKeys, type LossRules, MIN_KEYS, selectResourc
 
 /** Extracts what is compared. The rest of a manifest is too large to keep for many backups. */
 export function toFacts(manifest: Manifest): BackupFacts {
-  const { name, cluster, startedAt, revision, raftAppliedIndex, keys } = manifest;
+  const { name, cluster, startedAt, revision, raftAppliedIndex, keys, member, oddMembers } = manifest;
   const { node, lineage, keysWithoutLease, usage, expendableKeys, lock, comparison, uncompared } = manifest;
   return {
     name,
@@ -17,6 +17,8 @@ export function toFacts(manifest: Manifest): BackupFacts {
     revision,
     raftAppliedIndex,
     keys,
+    memberId: member.id,
+    ...(oddMembers && { oddMembers }),
     ...(node !== undefined && PLAIN_NAME.test(node) && { node }),
     ...(lineage && { lineage }),
     ...(keysWithoutLease !== undefined && { keysWithoutLease }),
@@ -47,6 +49,9 @@ export function describeMissingHistory(
   current: BackupFacts,
   isOtherHistory = false,
 ): string | undefined {
+  // Without a majority, runs take turns among members whose revisions differ.
+  const isAnyUndecided = [previous, current].some(({ oddMembers }) => oddMembers?.length === 0);
+  if (isAnyUndecided && previous.memberId !== current.memberId) return undefined;
   // Another ID can also be a cluster that shares the name, or a clone, whose revision a restore has raised.
   const isSameId = previous.cluster.id === current.cluster.id;
   const isSameCluster = areRelated(previous, current);

@@ -68,6 +68,9 @@ const FACTS = z.pipe(
     /** The objects of some resources (see `selectResources`); missing if they were not counted, and in records of earlier versions. */
     resources: optional(list(object({ resource: string(MAX_RESOURCE_LENGTH), keys: COUNT }), MAX_RESOURCES)),
     expendableKeys: optional(COUNT),
+    /** The member that sent the snapshot; missing in records of earlier versions. */
+    memberId: optional(ID),
+    oddMembers: optional(list(ID, 100)),
     lock: optional(object({ id: string(100), revision: COUNT })),
     /** The backup that this one was compared with. */
     baseline: optional(BACKUP),

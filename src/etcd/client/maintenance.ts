@@ -50,6 +50,7 @@ async function listMembersOnce(connection: Connection, linearizable = false): Pr
     name: member.name.slice(0, MAX_NAME_CHARS),
     learner: member.isLearner,
     clientUrls: member.clientURLs,
+    peerUrls: member.peerURLs,
   }));
 }
 

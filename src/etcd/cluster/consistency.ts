@@ -144,6 +144,10 @@ export class Comparison {
     if (!isDeferred(this.#cluster.hashes)) this.#update({ hashes: DEFERRED });
   }
 
+  setLastSources(lastSources: readonly string[]): void {
+    this.#update({ lastSources });
+  }
+
   add({ id }: Member, digest: MemberDigest): void {
     this.#digests.set(id, digest);
     if (digest.kind === 'damaged')

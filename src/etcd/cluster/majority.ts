@@ -1,3 +1,4 @@
+import { formatJoinCommand } from '../join-command.ts';
 import { formatMember, getVoters, type Member, type Membership } from '../types.ts';
 
 // Revisions and hashes prove that members differ, but not who is right. Only this file decides that.
@@ -22,8 +23,11 @@ export function judge(
   const odd = compared.filter(({ id }) => !majority.includes(id));
   if (majority.length === 0 || odd.length === 0)
     return { majority: [], message: `${finding}. No majority is known to agree, so do not replace a member` };
+  const good = compared.find(({ id }) => majority.includes(id)) ?? {};
   return {
     majority,
-    message: `${finding}. The majority agrees, so replace ${odd.map(formatMember).join(', ')}`,
+    message:
+      `${finding}. The majority agrees, so replace ${odd.map(formatMember).join(', ')}: on its node, stop etcd, and then ` +
+      `run ${formatJoinCommand(good)} --replace-healthy`,
   };
 }

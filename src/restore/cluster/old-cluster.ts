@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { formatJoinCommand } from '../../etcd/join-command.ts';
 import { isSameMember, listClientUrls, type RunningCluster, toPeer } from '../plan/members.ts';
 import { DATA, NEW } from '../data/swap.ts';
 import { readWal } from '../data/wal.ts';
@@ -8,7 +9,6 @@ import { tryWithClient, tryWrite } from './client.ts';
 import { surveyPeers, waitForPeers } from './peers.ts';
 import {
   describeWritableClusters,
-  formatJoinCommand,
   listPeers,
   refuseReturnedCluster,
   writableClusterError,

@@ -85,7 +85,7 @@ export const tryDeleteRestoredLock = (target: Target, revision: number): Promise
   tryWrite(target, target.member.clientUrls, (client) => client.deleteIfCreatedBy(LOCK_KEY, revision));
 
 /** The old member may hang, and must not delay the restore. */
-const READ_TIMEOUT_MS = 2000;
+export const READ_TIMEOUT_MS = 2000;
 
 /** Lists the cluster of this node's data and, if its member still responds, that cluster's predecessors. */
 export async function listReplaced(target: Target, clusterId: string | undefined): Promise<string[]> {

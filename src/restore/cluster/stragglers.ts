@@ -1,10 +1,11 @@
 import { join } from 'node:path';
+import { formatJoinCommand } from '../../etcd/join-command.ts';
 import { readMemberData } from '../data/member-data.ts';
 import { DATA } from '../data/swap.ts';
 import { readWal } from '../data/wal.ts';
 import type { Journal } from '../journal.ts';
 import { hasQuorum, mergePeers, type Peer, toPeer } from '../plan/members.ts';
-import { formatJoinCommand, listPeers } from '../plan/phases.ts';
+import { listPeers } from '../plan/phases.ts';
 import { formatNames, usesSeveralMembers } from '../plan/text.ts';
 import type { Target } from '../target.ts';
 import { tryWithClient } from './client.ts';

@@ -14,6 +14,8 @@ import { type RaftSnapshot, readWal, type Wal, type WalIdentity } from './wal.ts
 
 /** What a member's database says about it. The IDs of the member and its cluster are only in the WAL. */
 export interface StoredState extends Omit<MemberState, keyof WalIdentity> {
+  /** The index of the last Raft entry in the data. */
+  appliedIndex: number;
   clusterVersion: string;
   removedMembers: { id: string }[];
 }

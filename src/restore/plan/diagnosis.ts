@@ -1,6 +1,7 @@
-import type { MemberState } from '../../etcd/admin.ts';
+import type { ClusterMember } from '../../etcd/admin.ts';
+import { formatJoinCommand } from '../../etcd/join-command.ts';
 import { formatWhen } from '../../util/format.ts';
-import type { DataResult, MemberData, OwnData, RecoverableData } from '../data/member-data.ts';
+import type { DataResult, OwnData, RecoverableData } from '../data/member-data.ts';
 import type { Health } from '../host/health.ts';
 import type { LocalMember } from '../host/member.ts';
 import type { RestorableBackup } from '../backups.ts';
@@ -13,7 +14,6 @@ import {
   type PeerSurvey,
   type RunningCluster,
 } from './members.ts';
-import { formatJoinCommand } from './phases.ts';
 
 /** The state of this member and its peers. */
 export interface Diagnosis extends PeerSurvey {
@@ -32,13 +32,13 @@ export interface Diagnosis extends PeerSurvey {
   healthyCluster: RunningCluster | undefined;
   /** That cluster's revision, if it is lower than this member's, or than `newerData`. Members that lost their data can start such a cluster. */
   olderRevision: number | undefined;
-  /** Set if this member's revision is higher only because its data differs from the majority's. */
-  isOutvoted?: boolean;
+  /** Whether a restore has created that cluster. */
+  isRestored?: boolean;
   /** The backup or the other member that shows that this cluster has lost data. */
   newerData?: { name: string; revision: number };
 }
 
-export type PeerRevision = { peer: Peer; revision: number };
+export type PeerRevision = { peer: ClusterMember; revision: number };
 
 type Progress = Pick<RecoverableData, 'revision' | 'alarms' | 'wal'>;
 
@@ -48,20 +48,6 @@ export const countPendingEntries = ({ wal, alarms }: Progress): number =>
 
 /** The highest revision that a member can reach with its WAL: each entry is at most one write. */
 export const estimateRevision = (data: Progress): number => data.revision + countPendingEntries(data);
-
-/**
- * Compares this member with the healthy cluster on its peers. If its own majority has applied every entry that it has, a higher
- * revision is no newer data. Members that have started empty are far from that entry.
- */
-export function compareWithCluster(
-  own: MemberData | undefined,
-  state: MemberState | undefined,
-): Pick<Diagnosis, 'olderRevision' | 'isOutvoted'> {
-  if (!own || !state || state.revision >= own.revision) return { olderRevision: undefined };
-  const isOutvoted =
-    state.clusterId === own.clusterId && state.members.length > 1 && state.appliedIndex >= own.appliedIndex;
-  return { olderRevision: isOutvoted ? undefined : state.revision, isOutvoted };
-}
 
 /** @throws Failure `refused` if this member or a cluster on its peers is healthy */
 export function refuseHealthy({ isHealthy, healthyCluster, olderRevision, newerData, own }: Diagnosis): void {

@@ -1,5 +1,6 @@
 import { Failure } from '../../errors.ts';
 import type { ClusterMember, MemberState } from '../../etcd/admin.ts';
+import { formatJoinCommand } from '../../etcd/join-command.ts';
 import { explainUnsupportedVersion } from '../../etcd/versions.ts';
 import type { RestoreArguments } from '../arguments.ts';
 import type { LocalMember } from '../host/member.ts';
@@ -62,7 +63,7 @@ export function decideJoin(member: LocalMember, found: Diagnosis, given: Restore
     isHealthy && own.members.length > 1 && given.replaceHealthy ? own.data?.clusterId : undefined;
   const fields = {
     isHostGiven: given.host !== undefined,
-    acceptsOlder: (given.host !== undefined && given.replaceHealthy) || found.isOutvoted === true,
+    acceptsOlder: given.host !== undefined && given.replaceHealthy,
     ...(ticket && { ticket }),
     ...(oldClusterId && own.data && { oldClusterId, oldMemberId: own.data.memberId }),
   };
@@ -101,7 +102,7 @@ export function refuseOldMember(version: string | undefined, clusterVersion: str
 
 export interface Destination {
   cluster: RunningCluster;
-  state: Omit<MemberState, 'memberId' | 'appliedIndex'>;
+  state: Omit<MemberState, 'memberId'>;
 }
 
 /** A first node with a journal of format 1 lists this member already, and has no quorum without it. */
@@ -124,7 +125,7 @@ export function listJoinable(clusters: RunningCluster[], journal: JoinJournal): 
 }
 
 /** Every restored cluster has a higher revision (see `chooseRevision`), and no other cluster gets there. */
-const RESTORED_REVISION = 1e12;
+export const RESTORED_REVISION = 1e12;
 
 /** @returns the cluster with the highest revision among those `found` that this node may join, or what is missing */
 export function chooseCluster(
@@ -147,7 +148,7 @@ export function chooseCluster(
     else {
       // Without the revision, because the message is printed whenever it changes.
       const reason = isPlausible ? 'has older data' : 'was not restored, and may have started empty';
-      skipped = `the cluster on ${formatMembers(cluster.running)} ${reason}; to join it anyway, use --join HOST --replace-healthy`;
+      skipped = `the cluster on ${formatMembers(cluster.running)} ${reason}; to join it anyway, run ${formatJoinCommand(cluster.running[0] ?? {})} --replace-healthy`;
     }
   }
   const [best] = candidates.toSorted((a, b) => b.state.revision - a.state.revision);

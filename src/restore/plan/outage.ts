@@ -36,6 +36,7 @@ export function describeOutage(diagnosis: Diagnosis, { own, dataDir, log, fatalL
     fatalLine && `Its last fatal line: ${fatalLine}`,
     isEmpty && adviseOnDataDir(dataDir),
     isEmpty &&
+      !diagnosis.isRestored &&
       healthyCluster?.members.length === 1 &&
       `${formatMembers(healthyCluster.running)} runs alone. If you have not restored it, it may have started empty: run etcd-upkeep restore there first.`,
     isProbablyNeedless(diagnosis, own) &&

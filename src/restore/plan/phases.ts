@@ -74,12 +74,6 @@ export function describeBlocker(old: MemberData, clusters: readonly RunningClust
 export const listPeers = ({ peers, ticket }: Journal): Peer[] =>
   peers ?? (ticket === undefined ? [] : parseInitialCluster(ticket.initialCluster));
 
-/** The command that makes a node join the cluster of this member. */
-export function formatJoinCommand({ peerUrls }: Peer): string {
-  const { hostname, host, port } = new URL(peerUrls[0] ?? '');
-  return `etcd-upkeep restore --join ${port === '2380' ? hostname.replaceAll(/[[\]]/g, '') : host}`;
-}
-
 /** A journal of format 1 restores all members at once, so it needs each of them. */
 export const selectWritableClusters = (
   clusters: RunningCluster[],

@@ -54,6 +54,8 @@ export function findLostWrites(own: RecoverableData, backups: readonly ListedBac
   );
   if (newest === undefined || own.appliedIndex <= newest.appliedIndex || own.revision >= newest.revision)
     return undefined;
+  // If the members differed, the revision of one says nothing about another.
+  if (newest.facts.oddMembers && newest.memberId !== own.memberId) return undefined;
   return `its database is damaged (it is newer than the backup ${newest.name}, but has revision ${own.revision} instead of at least ${newest.revision})`;
 }
 
@@ -95,6 +97,16 @@ export function describeOwnData({ peers }: Diagnosis, own: OwnData): string {
   const alarm = typeof own !== 'string' && isCorrupt(own) ? ' It has a CORRUPT alarm.' : '';
   const advice = peers.length > 0 && typeof own === 'string' ? `${COMPARE_ADVICE}\n` : '';
   return `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${describeDataState(own)}.${alarm}\n${advice}`;
+}
+
+export function describeOddMembers(odd: string[], own: RecoverableData | undefined, peers: PeerRevision[]) {
+  const others = formatMembers(peers.flatMap(({ peer }) => (odd.includes(peer.id) ? peer : [])));
+  const names = [own && odd.includes(own.memberId) && 'this member', others].filter(Boolean).join(' and ');
+  return (
+    names &&
+    `The data of ${names} is not proposed: the last run found that it differs from the majority's. To use it anyway, ` +
+      'run etcd-upkeep restore --from-member on its node.\n'
+  );
 }
 
 export function describeProposal(

@@ -1,3 +1,4 @@
+import { formatJoinCommand } from '../../etcd/join-command.ts';
 import { alignColumns, formatBytes, formatCount, formatWhen } from '../../util/format.ts';
 import type { OwnData, RecoverableData } from '../data/member-data.ts';
 import type { LocalMember } from '../host/member.ts';
@@ -11,7 +12,6 @@ import { describeUnaskedPeers, type Diagnosis } from './diagnosis.ts';
 import { listFootprint } from './footprint.ts';
 import { extractAddress, formatInitialCluster, formatMembers, type Peer, toPeer } from './members.ts';
 import { adviseOnDataDir } from './outage.ts';
-import { formatJoinCommand } from './phases.ts';
 import { describeDataState, formatRevision } from './source.ts';
 
 /** The maximum number of names in each list. */

@@ -18,16 +18,10 @@ import { DATA } from '../data/swap.ts';
 import { exists } from '../../util/fs.ts';
 import { checkEtcdHealth } from '../host/health.ts';
 import { findFatalLine, locateLog } from '../host/logs.ts';
-import {
-  compareWithCluster,
-  type Diagnosis,
-  findNewerData,
-  findOwnCluster,
-  type PeerRevision,
-} from '../plan/diagnosis.ts';
+import { type Diagnosis, findNewerData, findOwnCluster, type PeerRevision } from '../plan/diagnosis.ts';
 import { refusalError, unverifiableError } from '../plan/errors.ts';
 import { describeOutage } from '../plan/outage.ts';
-import { listOtherClusters, listRunningPeers } from '../plan/join.ts';
+import { listOtherClusters, listRunningPeers, RESTORED_REVISION } from '../plan/join.ts';
 import {
   formatMembers,
   listClientUrls,
@@ -61,7 +55,8 @@ export async function diagnose(target: Target, given?: readonly Peer[]): Promise
     probe,
     peers,
     healthyCluster,
-    ...compareWithCluster(own.data, state),
+    olderRevision: state && state.revision < (own.data?.revision ?? 0) ? state.revision : undefined,
+    isRestored: (state?.revision ?? 0) > RESTORED_REVISION,
   };
 }
 
@@ -166,7 +161,7 @@ export async function readPeerRevisions(
   clusters: readonly RunningCluster[],
   onePerCluster = false,
 ): Promise<PeerRevision[]> {
-  const peers = mergePeers(...clusters.map(({ running }) => (onePerCluster ? running.slice(0, 1) : running)));
+  const peers = clusters.flatMap(({ running }) => (onePerCluster ? running.slice(0, 1) : running));
   const found = await Promise.all(
     peers.map(async (peer) => ({ peer, revision: (await readPeerRevision(target, peer)) ?? 0 })),
   );

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import type { CommandContext } from '../../cli/output.ts';
 import type { RestoreArguments } from '../arguments.ts';
+import { tryListBackups } from '../backups.ts';
 import { parseHost } from '../cluster/peers.ts';
 import { readMemberData } from '../data/member-data.ts';
 import { DATA } from '../data/swap.ts';
@@ -18,7 +19,7 @@ import {
   findReasonToLeave,
   isClusterStalled,
 } from './diagnose.ts';
-import { type Remedy, tryListBackups } from './remedy.ts';
+import type { Remedy } from './remedy.ts';
 
 // Examines the cluster before the plan, and again after the prompt.
 
@@ -67,7 +68,7 @@ export async function refuseEndedOutage(
     if (now.own.members.length !== 1) return false;
     if (given.join) return true;
     // The source alone can mislead: the backup of an undone restore has a higher revision than intact data.
-    const backups = await tryListBackups(now, context);
+    const backups = await tryListBackups(context, now.own.data?.clusterId);
     return backups.length > 0 ? isBehindBackups(now, backups) : revision < sourceRevision;
   };
   const cluster = given.join ? undefined : findOwnCluster(now);

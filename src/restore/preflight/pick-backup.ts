@@ -1,10 +1,12 @@
 import { type CommandContext, formatTable } from '../../cli/output.ts';
 import { promptUser } from '../../cli/prompt.ts';
 import { Failure } from '../../errors.ts';
+import { describeNodeStore } from '../../repository/other-nodes.ts';
 import { formatBytes, formatWhen } from '../../util/format.ts';
-import { describeLosses } from '../plan/diagnosis.ts';
-import { describeNodeStore, type RestorableBackup } from '../backups.ts';
+import { describeLosses, type Diagnosis } from '../plan/diagnosis.ts';
+import type { RestorableBackup } from '../backups.ts';
 import type { Target } from '../target.ts';
+import { doubtNewest } from './better-data.ts';
 import { checkRequirements } from './checks.ts';
 
 const MAX_LISTED = 20;
@@ -15,16 +17,22 @@ const formatLossNote = ({ isBeforeLoss, isAfterLoss }: RestorableBackup): string
 /** Lists the backups, and lets the operator choose. `caveat` says why the choice may be wrong. */
 export async function pickFromList(
   target: Target,
+  diagnosis: Diagnosis,
   backups: readonly RestorableBackup[],
   context: CommandContext,
-): Promise<{ which: string; caveat?: string | undefined }> {
+): Promise<{ which: string; caveat?: string | undefined; isDefault?: boolean }> {
   if (backups.length === 0) return { which: 'latest' }; // The error for `latest` names the stores that were searched.
   await checkRequirements(
     backups.map(({ name }) => name),
     context,
   );
   const listed = backups.filter(({ isBeforeLoss }, index) => index < MAX_LISTED || isBeforeLoss);
-  const proposed = listed.findIndex(({ isProposed }) => isProposed) + 1;
+  const usual = listed.find(({ isProposed }) => isProposed);
+  const doubt = usual && (await doubtNewest(target, diagnosis, usual, context));
+  const proposed = usual && !doubt ? listed.indexOf(usual) + 1 : 0;
+  const where = doubt
+    ? `No backup is the default: ${doubt}. To use this node's backup anyway, type ${usual.name}\n\n`
+    : describeNodeStore(target.node.root, context);
   const columns = {
     '#': (backup: RestorableBackup) => String(listed.indexOf(backup) + 1),
     BACKUP: ({ name }: RestorableBackup) => name,
@@ -38,7 +46,7 @@ export async function pickFromList(
   };
   const more = backups.length - listed.length;
   context.print(
-    `\n${formatTable(columns, listed)}${more > 0 ? `and ${more} older ones: use --before TIME\n` : ''}\n${describeLosses(backups, new Date())}${describeNodeStore(target.node.root, context)}`,
+    `\n${formatTable(columns, listed)}${more > 0 ? `and ${more} older ones: use --before TIME\n` : ''}\n${describeLosses(backups, new Date())}${where}`,
   );
   const question = backups.every(({ caveat }) => caveat)
     ? 'The last good backup is not in this list. Type no to stop, or a number or name to restore another one anyway:'
@@ -48,7 +56,7 @@ export async function pickFromList(
     if (answer === undefined || /^(no?|q)$/i.test(answer))
       throw new Failure('backup', 'not-confirmed', 'nothing was changed: no backup was chosen');
     const chosen = backups.find(({ name }) => name === answer) ?? listed[Number(answer || proposed) - 1];
-    if (chosen !== undefined) return { which: chosen.name, caveat: chosen.caveat };
+    if (chosen !== undefined) return { which: chosen.name, caveat: chosen.caveat, isDefault: answer === '' };
     context.note(`there is no backup ${JSON.stringify(answer)} in the list. Type no to stop`);
   }
 }

@@ -1,6 +1,5 @@
 import type { CommandContext } from '../../cli/output.ts';
 import { Failure } from '../../errors.ts';
-import { isStoreUnmounted } from '../../repository/unmounted.ts';
 import type { RestoreArguments } from '../arguments.ts';
 import {
   type Diagnosis,
@@ -10,17 +9,19 @@ import {
   mayHaveLostData,
   refuseHealthy,
 } from '../plan/diagnosis.ts';
-import { listRestorableBackups, type RestorableBackup } from '../backups.ts';
+import { listRestorableBackups, tryListBackups } from '../backups.ts';
 import type { Target } from '../target.ts';
 import type { OwnData } from '../data/member-data.ts';
 import {
   chooseSource,
   describeAlternative,
+  describeOddMembers,
   describeOwnData,
   describeProposal,
   type Sources,
 } from '../plan/source.ts';
 import { adviseOnDataDir } from '../plan/outage.ts';
+import { findOddMembers } from './better-data.ts';
 import { findReasonToLeave, isClusterStalled, readPeerRevisions } from './diagnose.ts';
 import { examineOwnData } from './own-data.ts';
 import { pickFromList } from './pick-backup.ts';
@@ -34,6 +35,8 @@ export interface Remedy
   proposedData?: OwnData;
   /** Why the chosen source may be the wrong one. The plan repeats it before its prompt. */
   caveat?: string | undefined;
+  /** Whether the operator has only accepted the default of the list. */
+  isDefault?: boolean;
 }
 
 /** Explains the state of the cluster, and proposes the remedy that loses least. The remedy then shows its plan. */
@@ -45,7 +48,12 @@ export async function proposeRemedy(
 ): Promise<Remedy> {
   const { print } = context;
   if (replaceHealthy && (diagnosis.isHealthy || findOwnCluster(diagnosis)))
-    return pickFromList(target, await listRestorableBackups(context, diagnosis.own.data?.clusterId), context);
+    return pickFromList(
+      target,
+      diagnosis,
+      await listRestorableBackups(context, diagnosis.own.data?.clusterId),
+      context,
+    );
 
   if (await isClusterStalled(target, diagnosis)) {
     print('etcd has a quorum, but does not apply requests.\n');
@@ -59,12 +67,14 @@ export async function proposeRemedy(
     return { join: true };
   }
 
-  const missed = mayHaveLostData(diagnosis) ? await tryListBackups(diagnosis, context) : [];
+  const missed = mayHaveLostData(diagnosis)
+    ? await tryListBackups(context, diagnosis.own.data?.clusterId)
+    : [];
   if (isBehindBackups(diagnosis, missed)) {
     print(
       `etcd on this node is healthy, but its revision is lower than that of its backups: it has lost its data.\n${adviseOnDataDir(target.member.dataDir)}\n`,
     );
-    return { ...(await pickFromList(target, missed, context)), lostData: true };
+    return { ...(await pickFromList(target, diagnosis, missed, context)), lostData: true };
   }
   if (!replaceHealthy) refuseHealthy(diagnosis);
   return proposeSource(target, diagnosis, { replaceHealthy }, context);
@@ -83,20 +93,13 @@ async function proposeSource(
   const source = chooseSource(sources, isStalled);
   if (source === 'backup') {
     print(diagnosis.outage?.text ?? '');
-    return pickFromList(target, sources.backups, context);
+    return pickFromList(target, diagnosis, sources.backups, context);
   }
   print(describeProposal(source, sources, new Date(), replaceHealthy));
   if (source === 'peer') return { join: true };
   const caveat = source === 'database' ? describeAlternative(sources.backups, new Date()) : undefined;
   return { fromMember: true, proposedData: sources.own, caveat };
 }
-
-export const tryListBackups = ({ own }: Diagnosis, context: CommandContext): Promise<RestorableBackup[]> =>
-  listRestorableBackups(context, own.data?.clusterId).catch((error: unknown) => {
-    if (!(error instanceof Failure) || context.signal.aborted) throw error;
-    if (isStoreUnmounted(context.env)) context.note(error.message);
-    return [];
-  });
 
 /** @throws Failure if the backups cannot be listed, and there is no other source */
 async function gatherSources(
@@ -107,19 +110,24 @@ async function gatherSources(
 ): Promise<Sources> {
   const data = typeof own === 'string' ? undefined : own;
   const emptied = diagnosis.newerData && diagnosis.healthyCluster;
-  const [best] = await readPeerRevisions(
+  const peers = await readPeerRevisions(
     target,
     diagnosis.clusters.filter((one) => one !== emptied),
   );
   const backups = await listRestorableBackups(context, (data ?? diagnosis.own.data)?.clusterId).catch(
     (error: unknown) => {
-      if (!(error instanceof Failure) || chooseSource({ own, best, backups: [] }) === 'backup') throw error;
+      if (!(error instanceof Failure) || chooseSource({ own, best: peers[0], backups: [] }) === 'backup')
+        throw error;
       context.signal.throwIfAborted();
       context.note(`the backups could not be listed: ${error.message}`);
       return [];
     },
   );
+  const odd = await findOddMembers(target, diagnosis, backups);
+  const best = peers.find(({ peer }) => !odd.includes(peer.id));
+  context.print(describeOddMembers(odd, data, peers));
+  if (data === undefined || odd.includes(data.memberId)) return { own: 'it is no source', best, backups };
   // If the cluster ID was lost with the WAL, a backup that one of the members has sent still has it.
-  const related = backups.find(({ memberId }) => data?.members.some(({ id }) => id === memberId));
-  return { own: data ? { ...data, clusterId: data.clusterId ?? related?.clusterId } : own, best, backups };
+  const related = backups.find(({ memberId }) => data.members.some(({ id }) => id === memberId));
+  return { own: { ...data, clusterId: data.clusterId ?? related?.clusterId }, best, backups };
 }

@@ -51,10 +51,11 @@ export function rankBackupSources(cluster: ClusterStatus): BackupSource[] {
 
 /**
  * The voting members that respond, the best first: a healthy follower, the leader, then the one with the newest data. A
- * member that is damaged, that a CORRUPT alarm names, or whose data differs from the majority's, comes last.
+ * member that is damaged, that a CORRUPT alarm names, or whose data differs from the majority's, comes last. Without a majority,
+ * the one whose last backup is the oldest comes first.
  */
 function rankMembers(cluster: ClusterStatus): Member[] {
-  const { hashes } = cluster;
+  const { hashes, lastSources = [] } = cluster;
   const rank = (member: Member): number[] => {
     const unhealthy = member.problem !== undefined;
     const leads = member.id === cluster.leaderId;
@@ -62,8 +63,9 @@ function rankMembers(cluster: ClusterStatus): Member[] {
       Number(isDamaged(member, cluster)),
       Number(hasCorruptAlarm(member, cluster)),
       Number(isOutvoted(hashes, member.id)),
-      Number(hashes.method === 'revisions' && !hashes.candidates.includes(member.id)),
       Number(unhealthy),
+      lastSources.includes(member.id) ? lastSources.length - lastSources.indexOf(member.id) : 0,
+      Number(hashes.method === 'revisions' && !hashes.candidates.includes(member.id)),
       // Without a comparison, a follower that is behind may have lost writes.
       Number(leads && !unhealthy && hashes.kind !== 'not-comparable'),
       -(member.status?.revision ?? 0),

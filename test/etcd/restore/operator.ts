@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readdir, rm } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Code } from '../../../src/codes.ts';
 import { callGateway } from '../../support/etcd/gateway.ts';
@@ -145,3 +145,27 @@ export const forgetPeers = (node: FakeNode): Promise<void> =>
   node.editManifest((text) =>
     text.replace(/--initial-cluster=\S+/, `--initial-cluster=${node.name}=${node.peerUrl}`),
   );
+
+/** Stops etcd as "Replace a member" in the manual says. */
+export async function stopEtcd(node: FakeNode): Promise<void> {
+  const stopped = join(node.manifests, '../stopped-for-restore');
+  await mkdir(stopped, { recursive: true });
+  await rename(join(node.manifests, 'etcd.yaml'), join(stopped, 'etcd.yaml'));
+  await waitUntil('etcd has stopped', async () => !node.running().includes('etcd'));
+}
+
+/** A node as the member that `loseWrites` restarts. */
+export const toMember = (node: FakeNode) => ({
+  dataDir: node.data,
+  stop: () => node.pause(),
+  async start() {
+    node.resume();
+    await node.untilHealthy();
+  },
+  waitHealthy: () => node.etcdctl('get', KEY),
+});
+
+/** The arguments of the printed `restore` command that begins with `first`. */
+export const findAdvised = (output: string, first: string): string[] =>
+  new RegExp(`etcd-upkeep restore (${first}(?: --[a-z-]+| [\\d.:]+)*)`).exec(output)?.[1]?.split(' ') ??
+  assert.fail(output);

@@ -1,27 +1,23 @@
 import assert from 'node:assert/strict';
-import { mkdir, rename } from 'node:fs/promises';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { loseWrites } from '../../support/etcd/lost-data.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { listAdvised } from '../../support/run/diverged.ts';
 import { getReport } from '../../support/run/report.ts';
-import { waitUntil } from '../../support/util/wait.ts';
-import { type FakeNode, startFakeCluster } from './fake-node.ts';
-import { assertOneCluster, buildNodeEnv, KEY, readStatus, restoreOn } from './operator.ts';
+import { startFakeCluster } from './fake-node.ts';
+import {
+  assertOneCluster,
+  buildNodeEnv,
+  findAdvised,
+  KEY,
+  readStatus,
+  restoreOn,
+  stopEtcd,
+  toMember,
+} from './operator.ts';
 import { useRealApiServer } from './real-api-server.ts';
 
 // Follows "Replace a member" in docs/troubleshooting.md for a member whose revision is ahead.
-
-const toMember = (node: FakeNode) => ({
-  dataDir: node.data,
-  stop: () => node.pause(),
-  async start() {
-    node.resume();
-    await node.untilHealthy();
-  },
-  waitHealthy: () => node.etcdctl('get', KEY),
-});
 
 test('the advised member joins again despite its higher revision, and its kube-apiserver serves the lost Secrets', async (t) => {
   await using cluster = await startFakeCluster(3);
@@ -53,11 +49,8 @@ test('the advised member joins again despite its higher revision, and its kube-a
   const expected = Array.from({ length: 20 }, () => btoa('right')).join(' ');
   assert.notEqual(await listSecrets(oddServer), expected);
 
-  const stopped = join(odd.manifests, '../stopped-for-restore');
-  await mkdir(stopped, { recursive: true });
-  await rename(join(odd.manifests, 'etcd.yaml'), join(stopped, 'etcd.yaml'));
-  await waitUntil('etcd has stopped', async () => !odd.running().includes('etcd'));
-  await restoreOn(odd, '--join', '--yes');
+  await stopEtcd(odd);
+  await restoreOn(odd, ...findAdvised(report.problems.join('\n'), '--join'), '--yes');
 
   await assertOneCluster(cluster.nodes, 'now');
   await oddServer.untilReady();

@@ -11,7 +11,7 @@ import { readStatus, readStatusOnce } from '../../../etcd/client/status.ts';
 import { toIdentity } from '../../../etcd/cluster/discover.ts';
 import { EtcdError } from '../../../etcd/errors.ts';
 import { openSnapshot, type SnapshotStream } from '../../../etcd/snapshot/snapshot.ts';
-import { type Member, type MemberStatus, describeIdentityMismatch } from '../../../etcd/types.ts';
+import { type Member, type MemberStatus, describeIdentityMismatch, isOutvoted } from '../../../etcd/types.ts';
 import { getQuota } from '../../plan/quota.ts';
 import type { PendingFile } from '../../../storage/store.ts';
 import { createProgressReporter } from '../../../util/progress.ts';
@@ -205,6 +205,7 @@ function createManifest(
     defragGrowth?: number;
   },
 ): Manifest {
+  const { hashes } = cluster;
   const quota = getQuota(member, cluster, config);
   return {
     format: 1,
@@ -235,6 +236,9 @@ function createManifest(
     ...(config.backup.hold !== undefined && { hold: config.backup.hold }),
     ...(isRescue && { rescue: true }),
     ...(config.backup.overdueAfterMs !== undefined && { overdueAfterMs: config.backup.overdueAfterMs }),
+    ...(hashes.kind === 'mismatch' && {
+      oddMembers: Object.keys(hashes.byMember).filter((id) => isOutvoted(hashes, id)),
+    }),
     problems: listMessages(plan.problems).map(redact),
     createdBy: { name: 'etcd-upkeep', version },
   };

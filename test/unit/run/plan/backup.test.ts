@@ -10,6 +10,7 @@ import {
   fakeThreeMembers,
   fakeUnstartedMember,
   removeLeader,
+  toMemberId,
 } from '../../../support/etcd/cluster-status.ts';
 import { assertDecisions, NO_BACKUP, plan, raiseAlarms } from './decisions.ts';
 
@@ -44,6 +45,14 @@ const SOURCES: Record<string, [order: string, ClusterStatus]> = {
   'the majority lags': ['c', three([lagging('c')], majority('c'))],
   'the majority is corrupt': ['b', three([], { ...majority('a', 'c'), ...corrupt('a', 'c') })],
   'there is no majority': ['bca', three([], majority())],
+  'there is no majority, and the last backups are from b and c': [
+    'acb',
+    three([], { ...majority(), lastSources: ['b', 'c'].map(toMemberId) }),
+  ],
+  'there is no majority, and a lagging member has had no turn': [
+    'abc',
+    three([lagging('c')], { ...majority(), lastSources: ['b', 'a'].map(toMemberId) }),
+  ],
   'the cluster is full': ['bca', three([], raiseAlarms('NOSPACE', 'b'))],
 };
 

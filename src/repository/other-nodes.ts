@@ -1,0 +1,84 @@
+import { join, relative } from 'node:path';
+import { findAgeLimitMs, isOverdue } from '../backup/freshness.ts';
+import type { BackupFacts, NodeRecord } from '../backup/loss/formats.ts';
+import { compareNames, isOlder } from '../backup/loss/knowledge.ts';
+import type { CommandContext } from '../cli/output.ts';
+import { loadStoreSettings } from '../config/settings.ts';
+import { formatWhen } from '../util/format.ts';
+import { findNodeStore } from './node-directory.ts';
+import { isStoreUnmounted } from './unmounted.ts';
+
+// By default, each node has only the backups of its own runs. This is what it can know of the others.
+
+type Caller = Pick<CommandContext, 'env' | 'storeChoice'>;
+
+/** The first store's path on the node, if it is a directory. @param root where the node's files are mounted */
+function locateDirectory(root: string, { env, storeChoice }: Caller): string | undefined {
+  const { store } = loadStoreSettings(env);
+  if (store.kind !== 'file' || storeChoice === 'copy' || isStoreUnmounted(env)) return undefined;
+  return store.directory.startsWith(root) ? join('/', relative(root, store.directory)) : store.directory;
+}
+
+/** Whether the first store is known to be on this node's disk. Any other directory can be a mounted PVC. */
+export function isNodeDisk(root: string, caller: Caller): boolean {
+  const directory = locateDirectory(root, caller);
+  return (
+    directory !== undefined && (Boolean(caller.env.NODE_BACKUP_DIR) || directory === findNodeStore(root))
+  );
+}
+
+/** Says that the backups on other nodes' disks are out of sight. Empty if the store is a bucket. */
+export function describeNodeStore(root: string, caller: Caller): string {
+  const directory = locateDirectory(root, caller);
+  if (directory === undefined) return '';
+  const second = caller.env.BACKUP_COPY_STORE ? ', and those in the second store,' : '';
+  return (
+    `Only the backups in ${directory} on this node${second} are visible. If other nodes keep backups on their ` +
+    'own disks, they may have newer ones: run etcd-upkeep list there. If your backups have moved to a PVC or a ' +
+    'bucket, see docs/restore.md#find-the-backups\n\n'
+  );
+}
+
+export interface NodeView {
+  /** The newest backup that this node can read. */
+  newest: { facts: BackupFacts; overdueAfterMs?: number | undefined } | undefined;
+  /** Empty if etcd does not respond. */
+  records: readonly NodeRecord[];
+  /** This node's name, if it is known. */
+  node: string | undefined;
+  hasPeers: boolean;
+  now: Date;
+}
+
+/** Says why a newer backup is or may be on another node, and where to look. Undefined if nothing suggests that. */
+export function explainNewerBackup({ newest, records, node, hasPeers, now }: NodeView): string | undefined {
+  const own = newest?.facts;
+  // The backups that follow a loss are worse.
+  const losses = records.flatMap((record) => record.losses);
+  if (losses.some(({ backup, state }) => backup === own?.name && state === 'open')) return undefined;
+
+  // A record is written after its backup. Without one of this backup or a later one, etcd has lost or missed some.
+  const current = records
+    .map((record) => record.newest)
+    .filter(({ name }) => own === undefined || !isOlder(name, own.name))
+    .toSorted((a, b) => compareNames(b.name, a.name));
+  const newer = current.find((one) => one.name !== own?.name && one.node !== (node ?? own?.node));
+  if (newer !== undefined)
+    return `the node ${newer.node} has a newer backup, ${newer.name}, taken ${formatWhen(newer.startedAt, now)}. Run the restore there`;
+
+  if (newest === undefined || current.length > 0 || !hasPeers) return undefined;
+  // The gaps between one node's backups say nothing about the schedule.
+  return isOverdue(newest.facts.startedAt, findAgeLimitMs(newest, []), now.getTime())
+    ? `this node's newest backup was taken ${formatWhen(newest.facts.startedAt, now)}, so another node may have a newer one. ` +
+        'Run etcd-upkeep list on each control-plane node, and restore on the one with the newest backup'
+    : undefined;
+}
+
+/** Lists the members that a majority has disagreed with, unless a later run has found no difference. */
+export function listOddMembers(own: readonly BackupFacts[], records: readonly NodeRecord[]): string[] {
+  const all = [...own, ...records.map(({ newest }) => newest)].toSorted((a, b) =>
+    compareNames(b.name, a.name),
+  );
+  const end = all.findIndex(({ oddMembers }) => oddMembers === undefined);
+  return all.slice(0, end < 0 ? undefined : end).flatMap(({ oddMembers = [] }) => oddMembers);
+}

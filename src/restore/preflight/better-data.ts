@@ -1,0 +1,64 @@
+import { parseNodeRecord, type NodeRecord } from '../../backup/loss/formats.ts';
+import type { CommandContext } from '../../cli/output.ts';
+import { explainNewerBackup, isNodeDisk, listOddMembers } from '../../repository/other-nodes.ts';
+import { NODES_PREFIX } from '../../util/etcd-keys.ts';
+import type { RestoreArguments } from '../arguments.ts';
+import { type ListedBackup, type RestorableBackup, tryListBackups } from '../backups.ts';
+import { tryWithClient } from '../cluster/client.ts';
+import { READ_TIMEOUT_MS } from '../cluster/records.ts';
+import type { Diagnosis } from '../plan/diagnosis.ts';
+import { refusalError } from '../plan/errors.ts';
+import { listClientUrls } from '../plan/members.ts';
+import type { Target } from '../target.ts';
+
+// A restore chooses no source by itself if better data is or may be elsewhere.
+
+/** Reads the nodes' records from any running member. Unlike `readRecords`, it needs no settings of a release. */
+async function readRecords(
+  target: Target,
+  { clusters }: Diagnosis,
+  own?: ListedBackup,
+): Promise<NodeRecord[]> {
+  const urls = [...target.member.clientUrls, ...clusters.flatMap(listClientUrls)];
+  const prefix = NODES_PREFIX + (own ? `${own.facts.cluster.name}/` : '');
+  const values = await tryWithClient(target, urls, (client) => client.list(prefix), READ_TIMEOUT_MS);
+  return (values ?? []).flatMap((value) => parseNodeRecord(value) ?? []);
+}
+
+/** @returns the IDs of the members whose data the last run has found to differ from the majority's */
+export async function findOddMembers(target: Target, diagnosis: Diagnosis, backups: readonly ListedBackup[]) {
+  const own = backups.map(({ facts }) => facts);
+  return listOddMembers(own, await readRecords(target, diagnosis, backups[0]));
+}
+
+/** Says why this node's newest backup must not be the default. */
+export async function doubtNewest(
+  target: Target,
+  diagnosis: Diagnosis,
+  newest: RestorableBackup | undefined,
+  context: CommandContext,
+): Promise<string | undefined> {
+  if (!isNodeDisk(target.node.root, context) || (newest?.isBeforeLoss && newest.isProposed)) return undefined;
+  const records = await readRecords(target, diagnosis, newest);
+  const hasPeers = diagnosis.peers.length > 0;
+  return explainNewerBackup({ newest, records, node: context.env.NODE_NAME, hasPeers, now: new Date() });
+}
+
+/** @throws Failure `refused` if another node may have a newer backup than `latest` */
+export async function refuseOlderBackup(
+  target: Target,
+  diagnosis: Diagnosis,
+  given: RestoreArguments,
+  context: CommandContext,
+): Promise<void> {
+  if (!isNodeDisk(target.node.root, context)) return;
+  const [newest] = await tryListBackups({ ...context, note: () => undefined }, diagnosis.own.data?.clusterId);
+  const doubt = await doubtNewest(target, diagnosis, newest, context);
+  if (doubt === undefined) return;
+  const flags = { ' --replace-healthy': given.replaceHealthy, ' --yes': given.yes, ' --start': given.start };
+  const rest = Object.entries(flags).flatMap(([flag, isGiven]) => (isGiven ? flag : []));
+  const anyway = newest
+    ? `. To use this node's backup anyway, run etcd-upkeep restore ${newest.name}${rest.join('')}`
+    : '';
+  throw refusalError('restore-newer-data', `${doubt}. Nothing was changed${anyway}`);
+}

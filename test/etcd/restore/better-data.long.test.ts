@@ -1,0 +1,202 @@
+import assert from 'node:assert/strict';
+import { cp, truncate } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, test } from 'node:test';
+import { ageBackup } from '../../support/backups/age-backup.ts';
+import { callGateway } from '../../support/etcd/gateway.ts';
+import { applyTwice, locateDatabase, loseWrites } from '../../support/etcd/lost-data.ts';
+import { runJob } from '../../support/process/run-job.ts';
+import { runProgram } from '../../support/process/run-program.ts';
+import { listAdvised } from '../../support/run/diverged.ts';
+import { getReport } from '../../support/run/report.ts';
+import { etcdutl } from '../../support/tools/tools.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
+import { type FakeNode, startFakeCluster, startFakeNode } from './fake-node.ts';
+import * as operator from './operator.ts';
+import { findAdvised, stopEtcd, toMember } from './operator.ts';
+
+// A restore chooses no source by itself if better data is or may be elsewhere, and takes the one that the operator names.
+
+const { KEY, backUp, buildNodeEnv, failOn, readKey, restoreOn, restorePaused, startInteractiveRestore } =
+  operator;
+const LIST_PROMPT = /to stop( \[\d+\])?:/;
+const getStore = ({ root }: FakeNode) => join(root, 'var/backups/etcd-upkeep');
+const runOn = (node: FakeNode) => backUp(node, { NODE_NAME: node.name });
+
+async function putKeys(node: FakeNode, count: number): Promise<void> {
+  for (let index = 0; index < count; index += 1)
+    await callGateway(node.clientUrl, {}, 'kv/put', { body: { key: btoa(`/key/${index}`), value: 'AA==' } });
+}
+
+const age = (node: FakeNode, name: string) => ageBackup(join(getStore(node), 'prod'), name, 9);
+
+async function damage(node: FakeNode): Promise<void> {
+  await node.pause('SIGKILL');
+  await truncate(locateDatabase({ dataDir: node.data }), 100);
+}
+
+/** Runs `restore` in a terminal up to its list of backups, and stops there. */
+async function showList(node: FakeNode, ...args: string[]) {
+  await using terminal = await startInteractiveRestore(node, ...args);
+  await terminal.answer(LIST_PROMPT, 'no');
+  const output = await terminal.expectExit(4);
+  return { output, hasDefault: LIST_PROMPT.exec(output)?.[1] !== undefined };
+}
+
+test('the only member with the data is not told to join an empty majority that has applied more entries', async () => {
+  await using cluster = await startFakeCluster(3);
+  const [first, second, good] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+  await putKeys(first, 600);
+  await first.etcdctl('put', KEY, 'now');
+  const file = await operator.saveSnapshot(first);
+  const members = cluster.nodes.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join();
+  for (const node of cluster.nodes) await operator.loseDisk(node);
+  for (const { name, peerUrl, data } of cluster.nodes) {
+    const flags = [
+      `--name=${name}`,
+      `--initial-cluster=${members}`,
+      `--initial-advertise-peer-urls=${peerUrl}`,
+    ];
+    await runProgram(await etcdutl(), ['snapshot', 'restore', file, `--data-dir=${data}`, ...flags]);
+  }
+  for (const node of cluster.nodes) node.resume();
+  for (const node of cluster.nodes) await node.untilHealthy();
+  await stopEtcd(good);
+  for (const node of [first, second]) await operator.loseDisk(node);
+  for (const node of [first, second]) node.resume();
+  await first.untilHealthy();
+  await putKeys(first, 400);
+
+  const refusal = await failOn(good, 5, 'restore-newer-data', 'latest', '--yes');
+  await using joining = await operator.confirmOn(good, '--join');
+  await joining.expect(/--join \S+ --replace-healthy/);
+  joining.interrupt();
+  await joining.expectExit(130);
+  await restoreOn(good, '--undo', '--yes');
+  await stopEtcd(good);
+
+  await Promise.all([
+    restoreOn(good, ...findAdvised(refusal, '--from-member'), '--yes', '--start'),
+    ...[first, second].map((node) => restoreOn(node, '--join', ...operator.FORCE)),
+  ]);
+  await operator.assertOneCluster(cluster.nodes, 'now');
+});
+
+describe('with backups on node disks', { concurrency: 1 }, () => {
+  test('an overdue backup is restored only by its name if etcd is down', async () => {
+    await using cluster = await startFakeCluster(3);
+    const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+    await first.etcdctl('put', KEY, 'old');
+    const old = await age(second, await runOn(second));
+    await first.etcdctl('put', KEY, 'last night');
+    await runOn(third);
+    await cp(getStore(second), getStore(first), { recursive: true });
+    await operator.forgetPeers(first);
+    await Promise.all(cluster.nodes.map(damage));
+
+    const refusal = await failOn(second, 5, 'restore-newer-data', 'latest', '--yes', '--start');
+    assert.equal((await showList(second)).hasDefault, false);
+    assert.equal((await showList(third)).hasDefault, true);
+    // Only the backup tells this node that it has peers.
+    assertMentions(await failOn(first, 5, 'restore-newer-data', '--yes'), old);
+
+    const volume = join(second.root, 'mnt/backups');
+    await cp(getStore(second), volume, { recursive: true });
+    assert.equal((await showList(second, '--store', volume)).hasDefault, true);
+
+    await restorePaused(second, ...findAdvised(refusal, old));
+    assert.equal(await readKey(second), 'old');
+  });
+
+  test('the node with the newest backup restores latest if etcd is down', async () => {
+    await using cluster = await startFakeCluster(3);
+    await cluster.node(0).etcdctl('put', KEY, 'last night');
+    await runOn(cluster.node(0));
+    await Promise.all(cluster.nodes.map(damage));
+    await restorePaused(cluster.node(0), 'latest', '--yes', '--start');
+    assert.equal(await readKey(cluster.node(0)), 'last night');
+  });
+
+  test('a single node that was off for a week restores latest', async () => {
+    await using node = await startFakeNode();
+    await node.etcdctl('put', KEY, 'old');
+    await age(node, await runOn(node));
+    await damage(node);
+    await restorePaused(node, 'latest', '--yes');
+    assert.equal(await readKey(node), 'old');
+  });
+
+  test("etcd's records name the node with the newer backup, unless data was lost before it", async () => {
+    await using cluster = await startFakeCluster(3);
+    const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+    await putKeys(first, 300);
+    const older = await runOn(second);
+    const newer = await runOn(first);
+
+    const list = await showList(second, '--replace-healthy');
+    assert.equal(list.hasDefault, false);
+    assertMentions(list.output, 'cp-1', newer);
+    assertMentions(await failOn(second, 5, 'restore-newer-data', ...operator.FORCE), 'cp-1', newer, older);
+    assertMentions(await failOn(third, 5, 'restore-newer-data', ...operator.FORCE), 'cp-1', newer);
+    assert.equal((await showList(first, '--replace-healthy')).hasDefault, true);
+
+    await first.etcdctl('del', '--prefix', '/key/');
+    await runOn(second);
+    assert.equal((await showList(first, '--replace-healthy')).hasDefault, true);
+    await runOn(first);
+    await runOn(third);
+    assert.equal((await showList(first, '--replace-healthy')).hasDefault, true);
+  });
+});
+
+async function startWithOddMember(fault: typeof applyTwice, runner: number) {
+  const cluster = await startFakeCluster(3);
+  const odd = cluster.node(2);
+  await odd.etcdctl('put', KEY, 'now');
+  await runOn(odd);
+  await fault(toMember(odd), () => putKeys(odd, 20));
+  const node = cluster.node(runner);
+  const env = { ETCDCTL_ENDPOINTS: node.clientUrl, NODE_NAME: node.name, ...buildNodeEnv(node) };
+  const report = getReport(await runJob(env));
+  assert.deepEqual(listAdvised(report), [odd.name]);
+  return { ...cluster, odd, report };
+}
+
+describe('after a run has named the odd member', { concurrency: 1 }, () => {
+  for (const [what, fault, runner] of [
+    ['ahead, and the run was on its node', applyTwice, 2],
+    ['ahead, and the run was on another node', applyTwice, 0],
+    ['behind', loseWrites, 2],
+  ] as const)
+    test(`its data is taken only with --from-member if it is ${what}`, async () => {
+      await using cluster = await startWithOddMember(fault, runner);
+      for (const node of cluster.nodes.slice(0, 2)) await node.pause('SIGKILL');
+      const { output } = await showList(cluster.odd);
+      await restoreOn(cluster.odd, ...findAdvised(output, '--from-member'), '--yes', '--start');
+      assert.equal(await readKey(cluster.odd), 'now');
+    });
+
+  test('its higher revision does not keep a good member from being restored', async () => {
+    await using cluster = await startWithOddMember(applyTwice, 0);
+    const good = cluster.node(0);
+    await good.etcdctl('put', KEY, 'later');
+    await cluster.node(1).pause('SIGKILL');
+    await stopEtcd(good);
+    await using terminal = await operator.confirmOn(good);
+    await terminal.expectExit(0);
+    assert.equal(await readKey(good), 'later');
+  });
+
+  test('the member that has replaced it is proposed', async () => {
+    await using cluster = await startWithOddMember(applyTwice, 2);
+    const { odd, report } = cluster;
+    await stopEtcd(odd);
+    await restoreOn(odd, ...findAdvised(report.problems.join('\n'), '--join'), '--yes');
+    await operator.assertOneCluster(cluster.nodes, 'now');
+    await odd.etcdctl('put', KEY, 'later');
+    for (const node of cluster.nodes.slice(0, 2)) await node.pause('SIGKILL');
+    await using terminal = await operator.confirmOn(odd);
+    await terminal.expectExit(0);
+    assert.equal(await readKey(odd), 'later');
+  });
+});

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { BackupFacts, NodeRecord } from '../../../src/backup/loss/formats.ts';
+import { formatJoinCommand } from '../../../src/etcd/join-command.ts';
+import { explainNewerBackup, listOddMembers, type NodeView } from '../../../src/repository/other-nodes.ts';
+import { fake, NOW } from './facts.ts';
+
+function takeAt(hoursAgo: number, node: string, fields: Partial<BackupFacts> = {}): BackupFacts {
+  const startedAt = new Date(NOW.getTime() - hoursAgo * 3_600_000).toISOString();
+  return fake({ name: `${startedAt.replaceAll(/[-:]|\.\d+/g, '')}-1.db`, startedAt, node, ...fields });
+}
+
+const toRecord = (newest: BackupFacts, losses: NodeRecord['losses'] = []) =>
+  fake<NodeRecord>({ newest, losses });
+const [OLD, FRESH] = [takeAt(216, 'cp-2'), takeAt(10, 'cp-2')];
+const ELSEWHERE = takeAt(5, 'cp-1');
+const loss = (state: 'open' | 'ended') => [fake<NodeRecord['losses'][0]>({ backup: OLD.name, state })];
+
+const VIEWS: Record<string, [Partial<NodeView>, 'cp-1' | 'unknown' | undefined]> = {
+  'etcd is down, and the backup is overdue': [{}, 'unknown'],
+  'the same with a single member': [{ hasPeers: false }, undefined],
+  'the same with a monthly schedule': [
+    { newest: { facts: OLD, overdueAfterMs: 800 * 3_600_000 } },
+    undefined,
+  ],
+  'etcd is down, and the backup is of last night': [{ newest: { facts: FRESH } }, undefined],
+  'the same with hourly backups': [{ newest: { facts: FRESH, overdueAfterMs: 135 * 60_000 } }, 'unknown'],
+  'a record shows a newer one': [{ newest: { facts: FRESH }, records: [toRecord(ELSEWHERE)] }, 'cp-1'],
+  'this node has none': [{ newest: undefined, records: [toRecord(ELSEWHERE)] }, 'cp-1'],
+  'the records show that an overdue one is the newest': [{ records: [toRecord(OLD)] }, undefined],
+  'the records are those of a restored backup': [{ records: [toRecord(takeAt(240, 'cp-1'))] }, 'unknown'],
+  "this node's newer backup was deleted": [{ records: [toRecord(FRESH)] }, undefined],
+  'the newer one was copied here': [
+    { newest: { facts: ELSEWHERE }, records: [toRecord(ELSEWHERE)] },
+    undefined,
+  ],
+  'the newer one is from after a loss': [{ records: [toRecord(ELSEWHERE, loss('open'))] }, undefined],
+  'that loss was released': [{ records: [toRecord(ELSEWHERE, loss('ended'))] }, 'cp-1'],
+};
+
+for (const [name, [view, expected]] of Object.entries(VIEWS))
+  test(`a newer backup on another node: ${name}`, () => {
+    const usual = { newest: { facts: OLD }, records: [], node: undefined, hasPeers: true, now: NOW };
+    const doubt = explainNewerBackup({ ...usual, ...view });
+    assert.equal(doubt && (doubt.includes(ELSEWHERE.name) ? 'cp-1' : 'unknown'), expected);
+  });
+
+test('a member stays outvoted until a run finds no difference', () => {
+  const named = takeAt(50, 'cp-2', { oddMembers: ['3'] });
+  assert.deepEqual(listOddMembers([named, OLD], []), ['3']);
+  assert.deepEqual(listOddMembers([OLD], [toRecord(named)]), ['3']);
+  assert.deepEqual(listOddMembers([takeAt(26, 'cp-2', { oddMembers: [] }), named], []), ['3']);
+  assert.deepEqual(listOddMembers([named], [toRecord(ELSEWHERE)]), []);
+});
+
+test('the printed join has only a host that is safe to paste', () => {
+  const urls = ['https://10.0.0.1:2380', 'http://[::1]:2380', 'http://a:7001', 'http://$(id):2380', 'no URL'];
+  assert.deepEqual(
+    urls.map((url) =>
+      formatJoinCommand({ peerUrls: [url] })
+        .split(' ')
+        .at(-1),
+    ),
+    ['10.0.0.1', '::1', 'a:7001', 'HOST', 'HOST'],
+  );
+});
