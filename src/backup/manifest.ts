@@ -15,7 +15,7 @@ import {
   string,
   TIME,
 } from '../util/schema.ts';
-import { COMPARISON } from './loss/formats.ts';
+import { COMPARISON, TENANTS } from './loss/formats.ts';
 
 export const MAX_STRING_LENGTH = 1024;
 /** More recipients than fit into an environment variable. */
@@ -51,6 +51,7 @@ const USAGE: z.ZodMiniType<Usage> = object({
   objectPrefix: optional(STRING),
   prefixes: optional(list(object({ prefix: STRING, ...FIGURES }), MAX_USAGE_ITEMS)),
   kubernetesPrefixes: optional(list(STRING, MAX_USAGE_ITEMS)),
+  tenants: optional(TENANTS),
   deletedBytes: optional(COUNT),
   leases: optional(object({ count: COUNT, bytes: COUNT })),
 });

@@ -50,6 +50,14 @@ export type HoldFacts = Pick<Loss, 'raisedBy' | 'fall'>;
 /** Whether only the rule for applications suggests this loss. */
 export const isApplicationsOnly = ({ fall }: Loss): boolean => fall?.isApplicationsOnly === true;
 
+const RESOURCES = list(object({ resource: string(MAX_RESOURCE_LENGTH), keys: COUNT }), MAX_RESOURCES);
+
+/** The objects of each kube-apiserver whose prefix is not OBJECT_PREFIX. */
+export const TENANTS = list(
+  object({ prefix: string(MAX_RESOURCE_LENGTH), resources: RESOURCES, isPartial: FLAG }),
+  100,
+);
+
 /** The fields of a manifest that are compared. */
 export type BackupFacts = z.infer<typeof FACTS>;
 const FACTS = z.pipe(
@@ -66,7 +74,9 @@ const FACTS = z.pipe(
     /** The number of Events; missing if the objects were not counted. */
     events: optional(COUNT),
     /** The objects of some resources (see `selectResources`); missing if they were not counted, and in records of earlier versions. */
-    resources: optional(list(object({ resource: string(MAX_RESOURCE_LENGTH), keys: COUNT }), MAX_RESOURCES)),
+    resources: optional(RESOURCES),
+    /** Missing if there are none, if they were not counted, and in records of earlier versions. */
+    tenants: optional(TENANTS),
     expendableKeys: optional(COUNT),
     /** The member that sent the snapshot; missing in records of earlier versions. */
     memberId: optional(ID),
