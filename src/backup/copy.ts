@@ -153,10 +153,7 @@ async function copyData(
     });
     await writeChunks(source, (bytes) => pending.write(bytes));
     await pending.flush();
-    const digest = await computeDigest(
-      tapChunks(pending.read(), (chunk) => readBack.add(chunk)),
-      stored.size,
-    );
+    const digest = await computeDigest(tapChunks(pending.read(), (chunk) => readBack.add(chunk)));
     // SHA-256 is computed once. The checksums say which of the two stores is at fault.
     requireSame(name, readBack.getChecksum(), written.getChecksum(), damagedCopyError(to));
     requireSame('its file', digest, stored, damagedSourceError(name, from));

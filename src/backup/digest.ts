@@ -1,8 +1,7 @@
 import { createCipheriv, createHash, getFips, randomBytes } from 'node:crypto';
 import { crc32 } from '@node-rs/crc32';
 import type { Failure } from '../errors.ts';
-import { viewBytes, type Chunks, type BorrowedChunk } from '../util/streams.ts';
-import type { AsyncHash } from './hash-thread.ts';
+import { viewBytes, type BorrowedChunk } from '../util/streams.ts';
 
 /** The size and SHA-256 of a stream, as a manifest records them. */
 export interface Digest {
@@ -83,67 +82,16 @@ export function createFingerprint(key = FINGERPRINT_KEY) {
   };
 }
 
-/** Computes the digest of a stream that passes through. */
-interface StreamDigest extends AsyncDisposable {
-  tap(chunks: Chunks): Chunks;
-  /** Call this once, after the stream has ended. */
-  end(): Promise<Digest>;
-}
-
-/**
- * Creates a digest for a stream of about `expectedBytes`.
- * @param useThread overrides the choice, for tests
- */
-export async function createDigest(
-  expectedBytes: number,
-  useThread = isThreadWorthwhile(expectedBytes),
-): Promise<StreamDigest> {
-  const hash = useThread ? (await import('./hash-thread.ts')).startHashThread() : createLocalHash();
+export function createDigest() {
+  const hash = createHash('sha256');
   let size = 0;
   return {
-    async *tap(chunks: Chunks): AsyncGenerator<BorrowedChunk, void> {
-      for await (const chunk of chunks) {
-        size += chunk.length;
-        await hash.add(viewBytes(chunk));
-        yield chunk;
-      }
+    add(chunk: BorrowedChunk): void {
+      hash.update(viewBytes(chunk));
+      size += chunk.length;
     },
-    end: async (): Promise<Digest> => ({ size, sha256: await hash.end() }),
-    [Symbol.asyncDispose]: () => hash.close(),
-  };
-}
-
-/** Wraps a digest that is computed elsewhere. */
-export const wrapDigest = (getDigest: () => Digest): StreamDigest => ({
-  tap: (chunks) => chunks,
-  end: async () => getDigest(),
-  [Symbol.asyncDispose]: async () => undefined,
-});
-
-/** For a shorter stream, starting a thread takes longer than it saves. */
-const MIN_THREAD_BYTES = 64 * 2 ** 20;
-const SAMPLE_BYTES = 2 ** 18;
-/** The sample's time at 0.7 GiB/s. CPUs with SHA instructions hash 1.4 GiB/s and more, others 0.2 to 0.5. */
-const SLOW_MS = 0.35;
-
-/** A second thread costs memory, and saves time only without SHA instructions: about 11 % of a backup. */
-function isThreadWorthwhile(bytes: number): boolean {
-  if (bytes < MIN_THREAD_BYTES) return false;
-  const sample = Buffer.alloc(SAMPLE_BYTES);
-  // One fast attempt is enough: load can only slow the others down.
-  return [1, 2, 3, 4].every(() => {
-    const began = performance.now();
-    createHash('sha256').update(sample).digest();
-    return performance.now() - began > SLOW_MS;
-  });
-}
-
-function createLocalHash(): AsyncHash {
-  const hash = createHash('sha256');
-  return {
-    add: async (bytes) => void hash.update(bytes),
-    end: async () => hash.digest('hex'),
-    close: async () => undefined,
+    /** Call this once, after the last chunk. */
+    end: (): Digest => ({ size, sha256: hash.digest('hex') }),
   };
 }
 

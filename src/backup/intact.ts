@@ -4,7 +4,6 @@ import { limitBytes } from '../util/bounded.ts';
 import type { Chunks } from '../util/streams.ts';
 import { createDigest, type Digest } from './digest.ts';
 import type { Manifest } from './manifest.ts';
-import { drain } from './verify.ts';
 
 // Checks a backup's stored bytes, which needs no key. The run that wrote them has verified their content.
 
@@ -15,10 +14,7 @@ export async function isIntact(
 ): Promise<boolean> {
   const tooLong = new Failure('backup', 'store-damages-data', 'too long');
   try {
-    const found = await computeDigest(
-      limitBytes(store.read(name), stored.size, () => tooLong),
-      stored.size,
-    );
+    const found = await computeDigest(limitBytes(store.read(name), stored.size, () => tooLong));
     return found.sha256 === stored.sha256;
   } catch (error) {
     if (error === tooLong) return false;
@@ -26,8 +22,8 @@ export async function isIntact(
   }
 }
 
-export async function computeDigest(chunks: Chunks, bytes: number): Promise<Digest> {
-  await using digest = await createDigest(bytes);
-  await drain(digest.tap(chunks));
-  return await digest.end();
+export async function computeDigest(chunks: Chunks): Promise<Digest> {
+  const digest = createDigest();
+  for await (const chunk of chunks) digest.add(chunk);
+  return digest.end();
 }

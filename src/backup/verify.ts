@@ -10,7 +10,6 @@ import { decode, type Encoding, type Sink } from './codec.ts';
 import {
   type Checksum,
   type Digest,
-  wrapDigest,
   createDigest,
   type Fingerprint,
   createChecksum,
@@ -96,16 +95,17 @@ export async function verifyStored(
   signal: AbortSignal,
   onChunk: (chunk: BorrowedChunk) => void = () => undefined,
 ): Promise<{ proof: ReadBack; stored: Digest }> {
-  const { stored, storedDigest } = written;
-  await using digest = storedDigest ? wrapDigest(() => storedDigest) : await createDigest(stored.size);
-  await requireAsWritten(digest.tap(pending.read()), written, readBackMismatchError, signal, (chunks) =>
+  const { storedDigest } = written;
+  const digest = createDigest();
+  const file = storedDigest ? pending.read() : tapChunks(pending.read(), (chunk) => digest.add(chunk));
+  await requireAsWritten(file, written, readBackMismatchError, signal, (chunks) =>
     drain(tapChunks(chunks, onChunk)),
   ).catch((error: unknown) => {
     // The file was just written, so the remedy is to check the store, not to use another backup.
     if (!(error instanceof Failure) || error.errorCode !== 'backup-damaged') throw error;
     throw new Failure('backup', 'store-damages-data', error.message, { cause: error });
   });
-  return { proof: { [READ_BACK]: true }, stored: await digest.end() };
+  return { proof: { [READ_BACK]: true }, stored: storedDigest ?? digest.end() };
 }
 
 const readBackMismatchError = (what: string, difference: string): Failure =>
@@ -171,15 +171,14 @@ export async function digestStored(
 ): Promise<{ stored: Digest; raw: Digest }> {
   const isPlain = encoding.compression === 'none' && encoding.decrypt === undefined;
   const snapshot = createSnapshotVerifier(damagedInStoreError);
+  const digest = createDigest();
+  const bounded = limitSize(source, 'the stored file', bounds.stored.size, bounds.surplus);
   // A plain file is the snapshot itself, which is hashed anyway.
-  await using stored = isPlain
-    ? wrapDigest(snapshot.getStreamDigest)
-    : await createDigest(bounds.stored.size);
-  const file = limitSize(source, 'the stored file', bounds.stored.size, bounds.surplus);
+  const file = isPlain ? bounded : tapChunks(bounded, (chunk) => digest.add(chunk));
   const decoded = (chunks: Chunks): Chunks =>
     limitSize(chunks, 'the snapshot in it', bounds.raw.size + TRAILER_BYTES, bounds.surplus);
-  await decode(stored.tap(file), encoding, (chunks) => sink(snapshot.verify(decoded(chunks))), signal);
-  return { stored: await stored.end(), raw: snapshot.getRawDigest() };
+  await decode(file, encoding, (chunks) => sink(snapshot.verify(decoded(chunks))), signal);
+  return { stored: isPlain ? snapshot.getStreamDigest() : digest.end(), raw: snapshot.getRawDigest() };
 }
 
 const damagedInStoreError = (problem: string): Failure =>

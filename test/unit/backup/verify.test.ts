@@ -162,33 +162,12 @@ async function* borrow(all: Buffer, size: number): AsyncGenerator<BorrowedChunk,
   }
 }
 
-const countThreads = (): number => Object(process.report.getReport()).workers.length;
-
-for (const [where, inThread] of [
-  ['here', false],
-  ['in a thread', true],
-] as const) {
-  for (const chunkBytes of [1000, MIB, 3 * MIB]) {
-    test(`a digest that is computed ${where} is the SHA-256 of all chunks of ${chunkBytes} bytes`, async () => {
-      await using digest = await createDigest(2 ** 30, inThread);
-      let size = 0;
-      for await (const chunk of digest.tap(borrow(bytes, chunkBytes))) size += chunk.length;
-      assert.equal(size, bytes.length);
-      assert.deepEqual(await digest.end(), { size, sha256: sha256(bytes).toString('hex') });
-    });
-  }
-
-  test(`a digest that is computed ${where} leaves no thread and no open source if it is abandoned`, async () => {
-    const source = borrow(bytes, MIB);
-    {
-      await using digest = await createDigest(2 ** 30, inThread);
-      for await (const _ of digest.tap(source)) break;
-      await digest.end(); // the thread has started when it responds
-      assert.equal(countThreads(), inThread ? 1 : 0);
-    }
-    assert.deepEqual([countThreads(), (await source.next()).done], [0, true]);
+for (const chunkBytes of [1000, MIB, 3 * MIB])
+  test(`a digest is the SHA-256 of all chunks of ${chunkBytes} bytes`, async () => {
+    const digest = createDigest();
+    for await (const chunk of borrow(bytes, chunkBytes)) digest.add(chunk);
+    assert.deepEqual(digest.end(), { size: bytes.length, sha256: sha256(bytes).toString('hex') });
   });
-}
 
 function computeFingerprint(all: Buffer, size: number) {
   const print = createFingerprint();
