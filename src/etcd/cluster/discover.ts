@@ -23,8 +23,8 @@ import {
   type Responders,
 } from './dialer.ts';
 import { isUnanswered, keepDialing } from './first-contact.ts';
+import { findListedMembers } from './listed-members.ts';
 import { type Miss, searchEndpoints, selectResponses } from './member-search.ts';
-import { findOtherMembers } from './other-members.ts';
 import { findSuccession, listUnjoined } from './succession.ts';
 
 /** The members of a cluster, and one connection to each that can be reached. */
@@ -68,7 +68,7 @@ export async function discover(settings: EtcdSettings, signal: AbortSignal): Pro
     const given = await dialer.dialConfigured();
     const responding = [...given.values()].filter(isResponder);
     const isIndirect = responding.length === 0;
-    const all = isIndirect ? await findOtherMembers(dialer, given) : responding;
+    const all = isIndirect ? await findListedMembers(dialer, given) : responding;
     if (all.length === 0) throw await noResponseError(settings, given, signal);
     const { id, responders, members, findings, unjoined } = await findCurrent(all, {
       settings,

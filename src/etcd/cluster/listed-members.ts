@@ -5,10 +5,11 @@ import { type Dialer, isResponder, MAX_PARALLEL_DIALS, type Responder, type Resp
 import { isUnanswered } from './first-contact.ts';
 
 /**
- * Finds the other members if the one on this machine is down, at the addresses in its data directory. That directory can be stale,
- * or belong to another etcd. So it counts only if a silent endpoint is that of its member, and the cluster still lists the member.
+ * Finds the members at the addresses in the data directory, if the one on this machine is down or does not listen on loopback. That
+ * directory can be stale, or belong to another etcd. So it counts only if a silent endpoint is that of its member, and the cluster
+ * still lists the member.
  */
-export async function findOtherMembers(dialer: Dialer, given: Responders): Promise<Responder[]> {
+export async function findListedMembers(dialer: Dialer, given: Responders): Promise<Responder[]> {
   const { dataDir, discoverMembers, endpoints } = dialer.settings;
   if (dataDir === undefined || !discoverMembers) return [];
   const read = async () => [await readWalState(dataDir.path), await readListedMembers(dataDir.path)] as const;
@@ -17,15 +18,13 @@ export async function findOtherMembers(dialer: Dialer, given: Responders): Promi
   if (owner === undefined || own === undefined) return [];
 
   const ownUrls = classifyAddresses(own, endpoints).endpoints;
-  const isDown = [...given].some(
+  const isSilent = [...given].some(
     ([endpoint, result]) => isUnanswered(result) && ownUrls.some((url) => leadsTo(endpoint, url)),
   );
-  if (!isDown) return [];
+  if (!isSilent) return [];
 
-  const others = members
-    .filter((member) => member !== own)
-    .flatMap((member) => classifyAddresses(member, endpoints).endpoints);
-  const dialed = await mapConcurrently(others, MAX_PARALLEL_DIALS, (url) =>
+  const listed = members.flatMap((member) => classifyAddresses(member, endpoints).endpoints);
+  const dialed = await mapConcurrently(listed, MAX_PARALLEL_DIALS, (url) =>
     dialer.dialAdvertised(url, false),
   );
   return dialed
