@@ -26,6 +26,14 @@ const DISABLED: Explanation = [
   'Check the billing, or ask the provider',
 ];
 
+export const VIRTUAL_HOST_ADVICE =
+  "remove forcePathStyle from BACKUP_STORE, and use the server's name in AWS_ENDPOINT_URL_S3";
+const ONLY_VIRTUAL_HOSTS: Explanation = [
+  'access',
+  "the server requires the bucket's name in the host name",
+  `To send it there, ${VIRTUAL_HOST_ADVICE}`,
+];
+
 /** The names that S3 servers, the network and the SDK give their errors. */
 const NAMES: Record<string, Explanation> = {
   NoSuchBucket: [
@@ -42,6 +50,8 @@ const NAMES: Record<string, Explanation> = {
   AllAccessDisabled: DISABLED,
   AccountProblem: DISABLED,
   NotSignedUp: DISABLED,
+  SecondLevelDomainForbidden: ONLY_VIRTUAL_HOSTS, // Alibaba Cloud
+  PathStyleDomainForbidden: ONLY_VIRTUAL_HOSTS, // Tencent Cloud
   InvalidBucketName: ['no-store', 'the name of the bucket is not valid', 'Correct BACKUP_STORE'],
   InvalidStorageClass: [
     'other',

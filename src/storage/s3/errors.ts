@@ -12,7 +12,7 @@ import {
 } from '../object-store/errors.ts';
 import type { StoreRequest } from '../object-store/service.ts';
 import type { Explanation, StoreError } from '../store.ts';
-import { explainErrorName, WRONG_SIGNATURE_OF_WRITE } from './error-names.ts';
+import { explainErrorName, VIRTUAL_HOST_ADVICE, WRONG_SIGNATURE_OF_WRITE } from './error-names.ts';
 import { NotS3Response } from './responses.ts';
 
 /** What an error message says about a request. */
@@ -216,7 +216,7 @@ const KMS_DENIED: Explanation = [
   'Allow kms:GenerateDataKey and kms:Decrypt on the key',
 ];
 
-function explainAccessDenied({ permission, resource }: S3Request, error: Error): Explanation {
+function explainAccessDenied({ permission, resource, host }: S3Request, error: Error): Explanation {
   if (error.message.includes('perform: kms:')) return KMS_DENIED;
   const isExplicit = error.message.includes('explicit deny');
   const advice = isExplicit
@@ -227,6 +227,9 @@ function explainAccessDenied({ permission, resource }: S3Request, error: Error):
     advice.push(
       'objectLockMode also needs s3:PutObjectRetention. If a policy requires encryption, set serverSideEncryption in BACKUP_STORE to match it',
     );
+  // Such a server refuses every request, and a listing is the first.
+  if (permission === 's3:ListBucket' && host === undefined && !isExplicit)
+    advice.push(`If the server accepts only virtual hosts, ${VIRTUAL_HOST_ADVICE}`);
   if (isUnreadable(error))
     advice.push('A wrong key, or a proxy or an ingress in front of the server, can also be the cause');
   // Servers report a locked object as "access denied", too, unless the job may read the lock.

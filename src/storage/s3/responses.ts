@@ -14,8 +14,8 @@ export class NotS3Response extends Error {}
 
 /** What S3 responds to a command that succeeds. */
 type Success =
-  /** XML with this root element; a list also says whether there is more of it. */
-  | { readonly root: string; readonly isList?: true }
+  /** XML that has one of these elements. The name of its root differs between servers, and the SDK ignores it. */
+  | { readonly elements: readonly string[] }
   /** No body; if something was stored, an `ETag`. */
   | { readonly stored: boolean }
   /** The headers of an object, and for GetObject its bytes. */
@@ -24,11 +24,12 @@ type Success =
 const COMPLETION = 'CompleteMultipartUploadCommand';
 
 const SUCCESSES: Readonly<Record<string, Success>> = {
-  ListObjectsV2Command: { root: 'ListBucketResult', isList: true },
-  ListMultipartUploadsCommand: { root: 'ListMultipartUploadsResult', isList: true },
-  CreateMultipartUploadCommand: { root: 'InitiateMultipartUploadResult' },
-  [COMPLETION]: { root: 'CompleteMultipartUploadResult' },
-  CreateSessionCommand: { root: 'CreateSessionResult' }, // sent by the SDK itself, for a directory bucket
+  ListObjectsV2Command: { elements: ['IsTruncated'] },
+  // rclone omits IsTruncated on the last page. An upload that is not listed merely stays.
+  ListMultipartUploadsCommand: { elements: ['IsTruncated', 'Bucket'] },
+  CreateMultipartUploadCommand: { elements: ['UploadId'] },
+  [COMPLETION]: { elements: ['ETag', 'Key'] },
+  CreateSessionCommand: { elements: ['Credentials'] }, // sent by the SDK itself, for a directory bucket
   PutObjectCommand: { stored: true },
   UploadPartCommand: { stored: true },
   DeleteObjectCommand: { stored: false },
@@ -82,10 +83,7 @@ async function checkResponse(command: string, response: Response): Promise<void>
   if (!succeeded) checkErrorResponse(response, body, expected);
   else if ('object' in expected) checkObject(response);
   else if ('stored' in expected) checkStored(response, body, expected.stored);
-  else {
-    checkRoot(command, response, body, expected.root);
-    if (expected.isList && response.statusCode < 300) checkEndOfList(body);
-  }
+  else checkXml(command, response, body, expected.elements);
 }
 
 /** Of all headers, only a date makes the SDK throw, and some servers use another format than AWS. */
@@ -134,19 +132,24 @@ function checkStored({ headers }: Response, body: Uint8Array, stored: boolean): 
   if (stored && (headers['etag'] ?? '') === '') throw new NotS3Response('its response has no ETag');
 }
 
-function checkRoot(command: string, response: Response, body: Uint8Array, expected: string): void {
+/** The start of a tag, with an optional namespace prefix. */
+const TAG = String.raw`<(?:[\w.-]{1,40}:)?`;
+/** The SDK takes everything except `true`, for example ` true `, for the end of a list. */
+const UNCLEAR_END = new RegExp(`${TAG}IsTruncated(?!>(?:true|false)</)`, 'i');
+
+function checkXml(command: string, response: Response, body: Uint8Array, elements: readonly string[]): void {
   if (body.length === 0 && command === COMPLETION) return; // S3 broke off; the SDK recognises it, and tries again
   const root = findRootElement(body);
-  // S3 responds with 200 before it knows whether a completion succeeds. The SDK misses the error if a line break follows.
-  if (root === 'Error') response.statusCode = 503;
-  else if (root !== expected) throw new NotS3Response(`its response is not a ${expected}`);
-}
-
-const IS_TRUNCATED = /<(?:[\w.-]{1,40}:)?IsTruncated>(?:true|false)<\//i;
-
-/** The SDK takes everything except `true`, for example ` true `, for the end of the list. */
-function checkEndOfList(body: Uint8Array): void {
-  if (!IS_TRUNCATED.test(Buffer.from(body).toString('latin1')))
+  if (root === undefined) throw new NotS3Response('its response is not XML');
+  if (root === 'Error') {
+    // S3 responds with 200 before it knows whether a completion succeeds. The SDK misses the error if a line break follows.
+    response.statusCode = 503;
+    return;
+  }
+  const text = Buffer.from(body).toString('latin1');
+  if (!new RegExp(String.raw`${TAG}(?:${elements.join('|')})[\s/>]`).test(text))
+    throw new NotS3Response(`its response has no ${elements.join(' or ')}`);
+  if (UNCLEAR_END.test(text))
     throw new NotS3Response('its listing does not indicate whether there are more pages');
 }
 

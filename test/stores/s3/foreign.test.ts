@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { beforeEach, test } from 'node:test';
+import { StoreError } from '../../../src/storage/store.ts';
 import type { Fault } from '../../support/proxies/s3-proxy.ts';
 import { collect, isStoreError, NAME } from '../../support/stores/file-store.ts';
 import { MIB } from '../../support/util/units.ts';
+import { listNames } from '../conformance/root.ts';
 import { injectAt } from '../faults.ts';
 import { share } from '../fixtures.ts';
 import { KEY, listOperations, listS3Clusters, startS3Fixture, upload } from './setup.ts';
@@ -63,6 +65,31 @@ for (const [what, page] of Object.entries(PAGES)) {
     });
   }
 }
+
+test("the name of a response's root element does not matter", async () => {
+  proxy.fail(({ operation }) =>
+    /^(List|Create|Complete)/.test(operation)
+      ? { kind: 'change', body: (text) => text.replaceAll(/(<\/?\w+)Result\b/g, '$1') }
+      : undefined,
+  );
+  await upload(store, NAME, Buffer.alloc(6 * MIB));
+  assert.deepEqual(await listNames(store), [NAME]);
+  assert.deepEqual(await store.removeLeftovers(0, () => true), []);
+});
+
+test('a listing that is cut, or that is part of a web page, is not a listing', async () => {
+  for (const name of ['one', 'two']) await store.writeText(name, '{}');
+  const changes = [
+    (text: string) => text.slice(0, text.lastIndexOf('<Contents>')),
+    (text: string) => text.slice(0, text.lastIndexOf('</')),
+    (text: string) => text.slice(0, text.lastIndexOf('</Key>')),
+    (text: string) => `<html><body>${text.slice(text.indexOf('<ListBucketResult'))}</body></html>`,
+  ];
+  for (const body of changes) {
+    proxy.fail(injectAt('ListObjectsV2', { kind: 'change', body }));
+    await assert.rejects(store.list(), StoreError, String(body));
+  }
+});
 
 test('an S3 upload without an ID sends no request that deletes the object', async () => {
   await store.writeText('.etcd-upkeep-probe', 'of another');

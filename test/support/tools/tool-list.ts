@@ -147,6 +147,15 @@ export const MINIO: Tool = {
 };
 export const MINIO_CLIENT: Tool = { ...MINIO, name: 'mc', conda: 'minio-client', banner: 'MinIO' };
 
+/** `rclone serve s3` names some of its responses differently, and omits elements. */
+export const RCLONE: Tool = {
+  name: 'rclone',
+  version: '1.73',
+  versionArgs: ['version'],
+  package: '',
+  conda: 'rclone',
+};
+
 export const AWS_CLI: Tool = {
   name: 'aws',
   version: '2',

@@ -36,6 +36,7 @@ import {
   PROMETHEUS,
   PROMTOOL,
   PUSHGATEWAY,
+  RCLONE,
   type Tool,
   VERSITYGW,
 } from './tool-list.ts';
@@ -74,9 +75,10 @@ export function k3s(): Promise<string> {
   return findTool(K3S);
 }
 
-/** These three are only for long tests, and need micromamba. */
+/** These are only for long tests, and need micromamba. */
 export const minio = (): Promise<string> => findTool(MINIO);
 export const minioClient = (): Promise<string> => findTool(MINIO_CLIENT);
+export const rclone = (): Promise<string> => findTool(RCLONE);
 export const awsCli = (): Promise<string> => findTool(AWS_CLI);
 
 export function etcdctl(version: EtcdVersion = '3.6'): Promise<string> {
