@@ -40,7 +40,7 @@ export function groupChanges(keys: ChangedKeys, objectPrefix: string) {
     const prefix = prefixes[numbers[index] ?? 0] ?? '';
     return { resource: isGroupPrefix(prefix, totals.get(prefix) ?? 0) ? prefix : OTHER_KEYS, namespace: '' };
   });
-  return { resources, others, kubernetesPrefixes: tree.listKubernetesPrefixes() };
+  return { resources, others, kubernetesPrefixes: tree.listKubernetesRoots().map(({ prefix }) => prefix) };
 }
 
 const createChangedKeys = (): ChangedKeys => ({ created: [], changed: [], deleted: [] });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ROUTINE_RESOURCES } from '../../src/backup/loss/measure.ts';
+import { ROUTINE_RESOURCES } from '../../src/util/routine-resources.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
 import { startApiServer } from '../support/kubernetes/apiserver.ts';
 import { startControllers } from '../support/kubernetes/controllers.ts';

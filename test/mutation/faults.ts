@@ -162,7 +162,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'loss-counts-routine-objects',
-    file: 'src/backup/loss/measure.ts',
+    file: 'src/util/routine-resources.ts',
     find: 'ROUTINE_RESOURCES.includes(resource) ||\n  ALWAYS_LISTED',
     replace: 'ALWAYS_LISTED',
     tests: ['test/unit/backup/loss.test.ts'],

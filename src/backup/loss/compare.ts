@@ -3,6 +3,7 @@ import { DAY_MS } from '../../util/async.ts';
 import type { Manifest } from '../manifest.ts';
 import type { BackupFacts } from './formats.ts';
 import { countKeys, describeMissingKeys, type LossRules, MIN_KEYS, selectResources } from './measure.ts';
+import { listTenants } from './tenants.ts';
 
 // Compares two backups.
 
@@ -10,6 +11,7 @@ import { countKeys, describeMissingKeys, type LossRules, MIN_KEYS, selectResourc
 export function toFacts(manifest: Manifest): BackupFacts {
   const { name, cluster, startedAt, revision, raftAppliedIndex, keys, member, oddMembers } = manifest;
   const { node, lineage, keysWithoutLease, usage, expendableKeys, lock, comparison, uncompared } = manifest;
+  const tenants = usage && listTenants(usage);
   return {
     name,
     cluster,
@@ -24,6 +26,7 @@ export function toFacts(manifest: Manifest): BackupFacts {
     ...(keysWithoutLease !== undefined && { keysWithoutLease }),
     ...(usage && { events: usage.resources.find(({ resource }) => resource === 'events')?.keys ?? 0 }),
     ...(usage && { resources: selectResources(usage.resources, usage.applications) }),
+    ...(tenants && { tenants }),
     ...(expendableKeys !== undefined && { expendableKeys }),
     ...(lock && { lock }),
     ...(comparison?.baseline !== undefined && { baseline: comparison.baseline }),

@@ -1,45 +1,24 @@
 import { countApplications, OTHER, OTHER_KEYS } from '../../bolt/usage/usage.ts';
 import { MAX_RESOURCES } from '../../etcd/restore-keys.ts';
 import { APPLICATION_RESOURCES } from '../../util/etcd-keys.ts';
+import { ALWAYS_LISTED, isRoutine, ROUTINE_RESOURCES } from '../../util/routine-resources.ts';
 import type { BackupFacts, Loss } from './formats.ts';
+import { pairApplications, selectKnownResources } from './tenants.ts';
+
+export { isRoutine };
 
 // Measures a loss in two ways: by all keys that nothing recreates, and by the applications, which Kubernetes' own keys and
 // those of add-ons can outnumber. An unknown resource may be valuable, so it counts.
 
-/** Controllers create and delete these routinely. Events are not listed, because no key with a lease counts. */
-export const ROUTINE_RESOURCES: readonly string[] = [
-  'pods',
-  'jobs',
-  'replicasets',
-  'endpoints',
-  'endpointslices',
-  'leases',
-  // These come and go with Pods and Jobs.
-  'ciliumendpoints.cilium.io',
-  'policyreports.wgpolicyk8s.io',
-  'pipelineruns.tekton.dev',
-  'taskruns.tekton.dev',
-  'workflows.argoproj.io',
-];
-/** More routine resources. A record of 0.5.1 lists them only if they are among its most numerous ones. */
-const GENERATED = [
-  /reports\.((reports\.)?kyverno\.io|aquasecurity\.github\.io|wgpolicyk8s\.io|openreports\.io)$/,
-  /^updaterequests\.kyverno\.io$/,
-  /^cilium(identities|endpointslices)\.cilium\.io$/,
-];
-/** More routine resources. A record lists them even with 0 keys, unless its version took them for lasting. Add new ones here. */
-const ALWAYS_LISTED = ['certificatesigningrequests', 'ipamhandles.crd.projectcalico.org'];
 const ROLLOUTS = 'rollouts.argoproj.io';
 /** A record that lacks one of these is from before 0.5.2. */
 const LISTED_BY_0_5_2 = APPLICATION_RESOURCES.filter((name) => name !== ROLLOUTS);
 
 type Resources = NonNullable<BackupFacts['resources']>;
-type KeyCounts = Pick<BackupFacts, 'keys' | 'keysWithoutLease' | 'events' | 'expendableKeys' | 'resources'>;
-
-export const isRoutine = ({ resource }: { resource: string }): boolean =>
-  ROUTINE_RESOURCES.includes(resource) ||
-  ALWAYS_LISTED.includes(resource) ||
-  GENERATED.some((pattern) => pattern.test(resource));
+type KeyCounts = Pick<
+  BackupFacts,
+  'keys' | 'keysWithoutLease' | 'events' | 'expendableKeys' | 'resources' | 'tenants'
+>;
 
 const findKeys = (resources: Readonly<Resources> | undefined, name: string): number | undefined =>
   resources?.find(({ resource }) => resource === name)?.keys;
@@ -73,7 +52,12 @@ const countRoutineKeys = (resources: Resources = []): number =>
 
 /** Counts the keys that are expected in the next backup. */
 export const countLastingKeys = (counts: KeyCounts): number =>
-  Math.max(0, countKeys(counts) - countRoutineKeys(counts.resources));
+  Math.max(
+    0,
+    countKeys(counts) -
+      countRoutineKeys(counts.resources) -
+      countRoutineKeys(counts.tenants?.flatMap(({ resources }) => resources)),
+  );
 
 /** In a smaller database, deleting half of the keys is routine. */
 export const MIN_KEYS = 100;
@@ -114,13 +98,15 @@ export function describeFallOfTotal(
     previous.keysWithoutLease === undefined
       ? current.keys - (previous.events === undefined ? 0 : (current.events ?? 0))
       : (current.keysWithoutLease ?? current.keys);
-  // Without objects, the database was not Kubernetes', or OBJECT_PREFIX was wrong.
-  const hasObjects = Boolean(previous.resources?.length) && current.resources !== undefined;
+  // Without objects, the database was not Kubernetes'.
+  const hasObjects =
+    Boolean(previous.resources?.length || previous.tenants) && current.resources !== undefined;
+  const routine = countRoutineKeys([
+    ...selectComparable(previous.resources, current.resources),
+    ...selectKnownResources(previous.tenants, current.tenants),
+  ]);
   const [before, after] = hasObjects
-    ? [
-        countLastingKeys(previous),
-        Math.max(0, remaining - countRoutineKeys(selectComparable(previous.resources, current.resources))),
-      ]
+    ? [countLastingKeys(previous), Math.max(0, remaining - routine)]
     : [countKeys(previous), remaining];
   if (before < MIN_KEYS || before - after <= threshold * before) return undefined;
 
@@ -148,17 +134,29 @@ const MIN_OBJECTS = 5;
 /** More than an add-on usually has. Argo CD has seven. */
 const MIN_WORKLOADS = 8;
 
+/** The tenants are not named, because warnings reach heartbeat monitors and chats. */
+const describeFallOfApplications = (
+  previous: KeyCounts,
+  current: KeyCounts,
+  threshold: number,
+): string | undefined =>
+  describeFallOfWorkloads('workloads', previous.resources, current.resources, threshold) ??
+  pairApplications(previous.tenants, current.tenants)
+    .map((pair) => describeFallOfWorkloads('workloads below another prefix', ...pair, threshold))
+    .find(Boolean);
+
 /**
  * One resource alone can fall in a cleanup, such as Helm's Secrets or a pipeline's PVCs, so workloads must be gone too. Half of the
  * threshold is enough for them, because those of add-ons remain.
  */
-function describeFallOfApplications(
-  previous: KeyCounts,
-  current: KeyCounts,
+function describeFallOfWorkloads(
+  what: string,
+  previous: Resources | undefined,
+  current: Resources | undefined,
   threshold: number,
 ): string | undefined {
   const counts = APPLICATION_RESOURCES.flatMap((resource) => {
-    const [before, after] = [findKeys(previous.resources, resource), findKeys(current.resources, resource)];
+    const [before, after] = [findKeys(previous, resource), findKeys(current, resource)];
     return before === undefined || after === undefined ? [] : { resource, before, after };
   });
   const sum = (resources: string[]) =>
@@ -176,7 +174,7 @@ function describeFallOfApplications(
     .filter((one) => !isRoutine(one))
     .slice(0, MAX_NAMED)
     .map(({ resource }) => resource);
-  return `the number of workloads fell from ${workloads.before} to ${workloads.after}${formatFallen(names)}`;
+  return `the number of ${what} fell from ${workloads.before} to ${workloads.after}${formatFallen(names)}`;
 }
 
 const hasFallen = (

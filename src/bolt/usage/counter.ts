@@ -25,6 +25,7 @@ import {
   USAGE_KEY_BYTES,
 } from './columns.ts';
 import { createPrefixTree, isGroupPrefix, MAX_PREFIXES, REVISION_BYTES } from './prefixes.ts';
+import { countTenants } from './tenants.ts';
 import {
   limitUsage,
   MAX_USAGE_ITEMS,
@@ -159,7 +160,6 @@ function countKeysWithoutLease({ keyIds, columns }: Counting): number {
 
 function buildUsage(counting: Counting, items: number): Usage {
   const { objectPrefix, keyIds, columns, groups, largest, mostRevised } = counting;
-  const kubernetesPrefixes = groups.prefixes.listKubernetesPrefixes();
   const byResource = computeFigures(columns, keyIds.getCount(), getResourceNumber, groups.resourceBytes);
   const byNamespace = computeFigures(columns, keyIds.getCount(), getNamespaceNumber, groups.namespaceBytes);
   const deletedBytes = estimateDeletedBytes(counting, byResource);
@@ -176,8 +176,7 @@ function buildUsage(counting: Counting, items: number): Usage {
     largest: largest.listTop(items).map(({ key, score }) => ({ key, bytes: score })),
     mostRevised: mostRevised.listTop(items).map(({ key, score }) => ({ key, revisions: score })),
     objectPrefix,
-    prefixes: listPrefixes(counting),
-    ...(kubernetesPrefixes.length > 0 && { kubernetesPrefixes }),
+    ...countOtherKeys(counting),
     ...(deletedBytes > 0 && { deletedBytes }),
   };
   return limitUsage(usage, items);
@@ -199,15 +198,29 @@ function estimateDeletedBytes({ keyIds, columns }: Counting, byResource: readonl
   }, 0);
 }
 
-function listPrefixes({ keyIds, columns, groups }: Counting): NonNullable<Usage['prefixes']> {
+function countOtherKeys({
+  keyIds,
+  columns,
+  groups,
+}: Counting): Pick<Usage, 'prefixes' | 'kubernetesPrefixes' | 'tenants'> {
   const bytes = groups.prefixBytes.subarray(0, groups.prefixes.getCount());
   const figures = computeFigures(columns, keyIds.getCount(), getPrefixNumber, bytes);
   const names = groups.prefixes.group(
     (number) => (bytes[number] ?? 0) + (figures[number]?.revisions ?? 0) * REVISION_BYTES,
   );
-  return sumByName(names, figures)
+  const prefixes = sumByName(names, figures)
     .filter(([prefix, { keys, revisions }]) => isGroupPrefix(prefix, keys > 0 ? keys : revisions))
     .map(([prefix, sum]) => ({ prefix, ...sum }));
+  const roots = groups.prefixes.listKubernetesRoots();
+  if (roots.length === 0) return { prefixes };
+  const counts = groups.prefixes
+    .listAll()
+    .map((prefix, number) => ({ prefix, keys: figures[number]?.keys ?? 0 }));
+  return {
+    prefixes,
+    kubernetesPrefixes: roots.map(({ prefix }) => prefix),
+    tenants: countTenants(roots, counts),
+  };
 }
 
 /** Computes the figures of each resource, namespace or prefix, by its number. `bytes` has the size of all values of each. */

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { findPrefixEnds, MAX_PREFIX_DEPTH } from '../../util/etcd-keys.ts';
+import { findPrefixEnds, findResourceEnd, MAX_PREFIX_DEPTH } from '../../util/etcd-keys.ts';
 import type { MemoryBudget } from '../keys.ts';
 
 /** The limit applies to each depth, so that deep prefixes leave room for short ones. */
@@ -34,6 +34,10 @@ interface Node {
   bytes: Buffer;
   /** By the hash of their prefix, so that a lookup creates no string. */
   children: Map<number, Node>;
+  /** Whether a kube-apiserver seems to keep its objects below it. */
+  isKubernetesRoot?: boolean;
+  /** Set if there was no room for a child, or at first for the node itself. */
+  isPartial?: boolean | undefined;
 }
 
 /**
@@ -50,9 +54,18 @@ export function createPrefixTree(budget: Pick<MemoryBudget, 'reserve'>) {
   function addChild(parent: Node, depth: number, hash: number, prefix: Buffer): Node | undefined {
     if (!isUtf8(prefix) || !budget.reserve(NODE_BYTES)) return undefined;
     const bytes = Buffer.alloc(prefix.length, prefix);
-    const node: Node = { number: nodes.length, prefix: bytes.toString(), bytes, children: new Map() };
+    const node: Node = {
+      number: nodes.length,
+      prefix: bytes.toString(),
+      bytes,
+      children: new Map(),
+      isPartial: parent.isPartial,
+    };
     nodes.push(node);
     parent.children.set(hash, node);
+    node.isKubernetesRoot = [OPENSHIFT_KUBERNETES_PREFIX, OPENSHIFT_PREFIX].includes(node.prefix);
+    if (KUBERNETES_DIRECTORIES.has(getSegment(node, parent)))
+      parent.isKubernetesRoot ||= hasKubernetesDirectories(parent);
     countByDepth[depth] = (countByDepth[depth] ?? 0) + 1;
     return node;
   }
@@ -69,26 +82,33 @@ export function createPrefixTree(budget: Pick<MemoryBudget, 'reserve'>) {
       const count = findPrefixEnds(bytes, from, to, ends);
       let node = root;
       let hash = FNV_OFFSET;
-      for (let depth = 0, at = from; depth < count; depth += 1) {
+      // Kubernetes' keys are reported by resource, so their namespaces need not take room.
+      let limit = to;
+      for (let depth = 0, at = from; depth < count && at < limit; depth += 1) {
         const start = at;
+        if (node.isKubernetesRoot) limit = findResourceEnd(bytes, at, to);
         for (const end = ends[depth] ?? 0; at < end; at += 1)
           hash = Math.imul(hash ^ (bytes[at] ?? 0), FNV_PRIME);
         const id = hash >>> 2;
         let child = node.children.get(id);
         if (child === undefined && hasRoom(node, depth, id, valueBytes + REVISION_BYTES))
           child = addChild(node, depth, id, bytes.subarray(from, at));
-        if (child === undefined || !isSamePrefix(child.bytes, bytes, from, start, at)) break;
+        if (child === undefined || !isSamePrefix(child.bytes, bytes, from, start, at)) {
+          node.isPartial = true;
+          break;
+        }
         node = child;
       }
       return node.number;
     },
     getCount: (): number => nodes.length,
-    /** Lists the prefixes below which a kube-apiserver seems to keep its objects. */
-    listKubernetesPrefixes: (): string[] =>
-      nodes
-        .filter(isKubernetesRoot)
-        .map(({ prefix }) => prefix)
-        .toSorted(),
+    /** Lists the prefixes by their number. */
+    listAll: (): string[] => nodes.map(({ prefix }) => prefix),
+    /** Lists the prefixes below which a kube-apiserver seems to keep its objects, and whether a resource may have got no number. */
+    listKubernetesRoots: (): { prefix: string; isPartial: boolean }[] =>
+      findKubernetesRoots(root)
+        .map((node) => ({ prefix: node.prefix, isPartial: lacksResources(node) }))
+        .toSorted((a, b) => (a.prefix < b.prefix ? -1 : 1)),
     /**
      * Decides under which prefix each number is reported. An empty string means none.
      * @param getWeight the weight of the keys that got a number
@@ -101,7 +121,7 @@ export function createPrefixTree(budget: Pick<MemoryBudget, 'reserve'>) {
 export const isGroupPrefix = (prefix: string, keys: number): boolean =>
   prefix.endsWith('/') || (prefix !== '' && keys > 1);
 
-/** Advises to set OBJECT_PREFIX to one of the prefixes that `listKubernetesPrefixes` found. */
+/** Advises to set OBJECT_PREFIX to one of the prefixes that `listKubernetesRoots` found. */
 export function adviseOnObjectPrefix(found: readonly string[], objectPrefix: string): string {
   const named = `${found.slice(0, 3).join(', ')}${found.length > 3 ? ', ...' : ''}`;
   return `Found Kubernetes objects below ${named}, but OBJECT_PREFIX is ${objectPrefix}. To see them by resource and namespace, set OBJECT_PREFIX=${found[0]}`;
@@ -140,8 +160,17 @@ function createHeavyDetector(): (hash: number, weight: number) => boolean {
 
 const getSegment = (child: Node, parent: Node): string => child.prefix.slice(parent.prefix.length);
 
-function isKubernetesRoot(node: Node): boolean {
-  if (node.prefix === OPENSHIFT_KUBERNETES_PREFIX || node.prefix === OPENSHIFT_PREFIX) return true;
+/** Whether the resources are one level further down. */
+const isApiGroup = (child: Node, parent: Node): boolean => /\.|^services\/$/.test(getSegment(child, parent));
+
+const findKubernetesRoots = (node: Node): Node[] =>
+  node.isKubernetesRoot ? [node] : [...node.children.values()].flatMap(findKubernetesRoots);
+
+const lacksResources = (root: Node): boolean =>
+  root.isPartial === true ||
+  root.children.values().some((child) => isApiGroup(child, root) && child.isPartial);
+
+function hasKubernetesDirectories(node: Node): boolean {
   const known = [...node.children.values()].filter((child) =>
     KUBERNETES_DIRECTORIES.has(getSegment(child, node)),
   );
@@ -166,12 +195,12 @@ function groupNodes(nodes: readonly Node[], getWeight: (number: number) => numbe
   function visitResources(node: Node, isGroup: boolean): void {
     names[node.number] = node.prefix;
     for (const child of node.children.values())
-      if (!isGroup && /\.|^services\/$/.test(getSegment(child, node))) visitResources(child, true);
+      if (!isGroup && isApiGroup(child, node)) visitResources(child, true);
       else merge(child, child.prefix);
   }
 
   function visit(node: Node): void {
-    if (isKubernetesRoot(node)) return visitResources(node, false);
+    if (node.isKubernetesRoot) return visitResources(node, false);
     names[node.number] = node.prefix;
     const isList = node.number > 0 && node.children.size > MAX_LISTED_CHILDREN;
     for (const child of node.children.values())

@@ -1,4 +1,5 @@
 import { APPLICATION_RESOURCES } from '../../util/etcd-keys.ts';
+import type { Tenant } from './tenants.ts';
 
 /** The space that a group of keys takes. Only the bytes of values are counted. */
 export interface UsageFigures {
@@ -30,6 +31,8 @@ export interface Usage {
   prefixes?: ({ prefix: string } & UsageFigures)[];
   /** Other prefixes with Kubernetes objects; missing if there are none. */
   kubernetesPrefixes?: string[];
+  /** The objects below those prefixes. Missing in backups of earlier versions. */
+  tenants?: Tenant[];
   /** About how much of the history belongs to deleted keys; missing if none, and in backups of earlier versions. */
   deletedBytes?: number;
   /** etcd's leases, which are not keys, and the size of their pages. */
