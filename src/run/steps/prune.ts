@@ -99,7 +99,9 @@ async function deleteOutdated(
   const replaced = Number(!outdated.hasScheduled && (await replaceOne(run, manifest, losses)));
   const deleted = removed.length + replaced;
   recorder.record({ backups: kept - replaced + retained.length + left });
-  const reason = `${pluralize(deleted, 'backup')} deleted, ${kept - replaced} kept${ofThem}${describeRetained(retained)}${later}`;
+  const isFew = deleted === removed.length && deleted > 0 && deleted <= NAMED_IN_REPORT;
+  const names = isFew ? ` (${removed.join(', ')})` : '';
+  const reason = `${pluralize(deleted, 'backup')} deleted${names}, ${kept - replaced} kept${ofThem}${describeRetained(retained)}${later}`;
   return deleted + retained.length > 0 ? { status: 'done', reason } : skip('step-not-needed', reason);
 }
 
@@ -176,7 +178,7 @@ function warnOfRepeatedHold({ held }: Outdated, { manifest }: VerifiedBackup, re
   );
 }
 
-/** How many files a warning names. */
+/** How many files a warning or the step's reason names. */
 const NAMED_IN_REPORT = 5;
 
 function formatList(texts: readonly string[], separator: string): string {

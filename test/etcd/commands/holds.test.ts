@@ -7,6 +7,7 @@ import { assertRunEnded, assertSteps } from '../../support/run/assertions.ts';
 import { runJson } from '../../support/process/run-command.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { listFiles } from '../../support/backups/stored-backup.ts';
+import { assertMentions } from '../../support/util/mentions.ts';
 import { createStore, pluck, run } from './helpers.ts';
 
 const cluster = await startCluster();
@@ -33,7 +34,12 @@ test('a manual run with BACKUP_HOLD keeps its backup until it is released', asyn
   await run(['release', held.name], env);
   assert.ok((await listFiles(store.path)).includes(`${CLUSTER_NAME}/${toReleaseName(held.name)}`));
   const fourth = await backUp();
-  t.assert.snapshot([held, third, fourth].map(({ report }) => report.steps.prune.reason));
+  t.assert.snapshot(
+    [held, third, fourth].map(({ report }) =>
+      report.steps.prune.reason.replaceAll(/\w+-\d+\.db\.zst/g, 'NAME'),
+    ),
+  );
+  assertMentions(fourth.report.steps.prune.reason, held.name, third.name);
   assert.deepEqual(fourth.report.warnings, third.report.warnings);
   assert.deepEqual(await listFiles(store.folder), [fourth.name, `${fourth.name}.json`]);
 });

@@ -86,5 +86,5 @@ test("a bucket's retention is not a failure: the run reports how many backups it
     .filter(hasMessage('old backup kept by the store'))
     .map(({ backupName }) => backupName);
   assert.deepEqual([kept, second.backups, (await locking.keys()).length], [[first.backup?.name], 2, 4]);
-  t.assert.snapshot([first, second].map(({ steps }) => steps.prune.reason));
+  t.assert.snapshot([first, second].map(({ steps }) => steps.prune.reason.replace(/\w+-\d+\.db/, 'NAME')));
 });
