@@ -1,6 +1,6 @@
 import { defineCommand, OUTPUT, STORE, STORE_FLAGS } from '../cli/command.ts';
 import { STORE_HELP } from '../cli/help.ts';
-import { loadStoreSettings } from '../config/settings.ts';
+import { loadDiskNode, loadStoreSettings } from '../config/settings.ts';
 import { EXIT } from '../errors.ts';
 import { formatHistoryTable, formatShown } from '../history/table.ts';
 import { renderEmptyPage, renderPage } from '../history/html/page.ts';
@@ -40,7 +40,9 @@ ${STORE_HELP}`,
     const found = await findRepository(loadStoreSettings(env), context);
     const now = new Date();
     const history =
-      found.kind === 'repository' ? await readHistory(found.repository, last, now.getTime()) : found.why;
+      found.kind === 'repository'
+        ? await readHistory(found.repository, last, now.getTime(), loadDiskNode(env))
+        : found.why;
     if (typeof history === 'string') {
       note(history);
       noteCopyStore(context);

@@ -48,6 +48,9 @@ export function readStoreNode({ read }: EnvironmentReader, store: StoreConfig): 
   return store.kind === 'file' && PLAIN_NAME.test(node) ? node : undefined;
 }
 
+/** Reads the name of this node if the store is known to be on its disk. */
+export const loadDiskNode = createLoader(({ read }) => read('NODE_BACKUP_DIR') && read('NODE_NAME'));
+
 export const isInKubernetes = (environment: Environment): boolean =>
   Boolean(environment['KUBERNETES_SERVICE_HOST']);
 

@@ -304,6 +304,8 @@ export interface History {
   /** The location of the store. */
   store: string;
   cluster: string;
+  /** Set if the store is on this node's disk, so that other nodes may have more backups. */
+  node?: string;
   /** The requested runs, oldest first. Runs dated in the future come last. */
   runs: readonly HistoryRun[];
   /** The number of complete backups in the store. */
@@ -325,6 +327,7 @@ export async function readHistory(
   repository: ListedRepository,
   last: number,
   now: number,
+  node?: string,
 ): Promise<History | string> {
   const { cluster, entries } = repository;
   const store = repository.store.location;
@@ -350,6 +353,7 @@ export async function readHistory(
   return {
     store,
     cluster,
+    ...(node && { node }),
     runs: runs.slice(-last),
     backups: complete.length,
     leftOut,

@@ -146,13 +146,14 @@ function formatLeases(runs: readonly HistoryRun[]): string[] {
   ];
 }
 
-function formatForecast({ forecast, quotaBytes }: History): string {
+function formatForecast({ forecast, quotaBytes, node }: History): string {
   if (quotaBytes === undefined) return 'no forecast: the quota is unknown';
-  const basis = `based on ${formatBackups(forecast.runs)}`;
+  const scope = node === undefined ? '' : `; only the disk of the node ${node} was read`;
+  const basis = `based on ${formatBackups(forecast.runs)}${scope}`;
   const quota = `the quota of ${formatBytes(quotaBytes)}`;
   switch (forecast.kind) {
     case 'unknown':
-      return `no forecast: ${forecast.why}`;
+      return `no forecast: ${forecast.why}${scope}`;
     case 'not-rising':
       return `the data will not reach ${quota} within a year (${basis})`;
     case 'days':

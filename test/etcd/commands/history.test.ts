@@ -46,6 +46,13 @@ test('history prints a table, two sparklines and a forecast, without any etcd va
   t.assert.snapshot(mask(stderr + stdout));
 });
 
+test("history names the node only if the store is on that node's disk", async () => {
+  const env = { ...backedUp.env, NODE_NAME: 'cp-2' };
+  assert.equal((await runJson(['history'], env)).node, undefined);
+  const { stdout } = await run(['history'], { ...env, NODE_BACKUP_DIR: '/var/backups/etcd-upkeep' });
+  assertMentions(stdout.trimEnd().split('\n').at(-1), 'no forecast', 'cp-2');
+});
+
 test('history -o html prints one page that names the cluster, and has no plot without a value', async (t) => {
   const { stdout } = await run(['history', '-o', 'html'], backedUp.env);
   assert.match(stdout, /^<!doctype html>\n[^]*<h1>prod<\/h1>[^]*<\/html>\n$/);
