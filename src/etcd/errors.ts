@@ -337,13 +337,18 @@ const EXPLANATIONS: readonly [RegExp, Code, string?][] = [
     'it, or a proxy in front of it, refused more requests',
   ],
   [/^Protocol error$/, 'etcd-endpoint-unusable', 'it does not speak gRPC: is it the client port of etcd?'],
+  [
+    /^Received HTTP status code 404/,
+    'etcd-endpoint-unusable',
+    "an HTTP server responds there, and it is not etcd's gRPC port: use a URL of --listen-client-urls, not of --listen-client-http-urls",
+  ],
   [/does not match certificate's altnames/, 'etcd-server-cert-invalid'],
   [/no space left on device/, 'etcd-disk-full', 'its disk is full'],
   // The server gives no reason: a TLS server does this when it gets plain text, and etcd when the client certificate is
-  // revoked (`--client-crl-file`).
+  // revoked (`--client-crl-file`), or when its port for plain HTTP gets gRPC.
   [
     /^Failed to connect$/,
     'etcd-endpoint-unusable',
-    "it closed the connection immediately. With http://: is it https? With https://: is ETCDCTL_CERT revoked? See etcd's log",
+    "it closed the connection immediately. With http://: is it https, or the port of --listen-client-http-urls? With https://: is ETCDCTL_CERT revoked? See etcd's log",
   ],
 ];

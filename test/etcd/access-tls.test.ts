@@ -72,6 +72,13 @@ for (const [what, url, name] of [
   test(`an endpoint that is ${what}: exit 3`, () => assertUnreachable(env, 'etcd-endpoint-unusable', name));
 }
 
+for (const tls of [true, false])
+  test(`the port of --listen-client-http-urls is named as a cause, ${tls ? 'with' : 'without'} TLS`, async () => {
+    await using split = await startCluster({ tls, httpElsewhere: true });
+    const env = { ...split.env, ETCDCTL_ENDPOINTS: split.member(0).httpUrl };
+    await assertUnreachable(env, 'etcd-endpoint-unusable', '--listen-client-http-urls');
+  });
+
 test("Node's warning about an IP address as TLS server name does not reach the log", async () => {
   const result = await runInNewStore(cluster.env, { isCold: true });
   assertRunEnded(result, 0, 'nothing-needed');
