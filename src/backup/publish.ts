@@ -86,7 +86,7 @@ export async function storeFiles(
     if (skipped.length > MAX_NAMED) named.push(`${skipped.length - MAX_NAMED} more`);
     if (named.length > 0)
       warn(
-        `the backup is missing these BACKUP_FILES: ${named.join(', ')}. Check the paths, and that this user can read them`,
+        `the backup is missing these BACKUP_FILES: ${named.join(', ')}. Check the paths and their modes. The chart's pods have no capabilities, so even root needs the x bit of each directory`,
       );
     if (files.length === 0) return undefined;
     pending = await store.create(toArchiveName(backup));

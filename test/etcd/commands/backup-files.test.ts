@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { toArchiveName } from '../../../src/backup/catalog.ts';
 import { startBackedUpCluster } from '../../support/etcd/backed-up-cluster.ts';
 import { assertRunEnded } from '../../support/run/assertions.ts';
 import { assertCommandEnded, runCommand } from '../../support/process/run-command.ts';
-import { runJob } from '../../support/process/run-job.ts';
-import { runProgram } from '../../support/process/run-program.ts';
+import { getJobScript, runJob } from '../../support/process/run-job.ts';
+import { plainEnv, runProgram } from '../../support/process/run-program.ts';
 import { startS3 } from '../../support/stores/s3-server.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
 import { flipMiddleBit } from '../../support/backups/three-backups.ts';
@@ -15,6 +15,7 @@ import { age } from '../../support/tools/tools.ts';
 import { createAgeKey } from '../../support/backups/age.ts';
 import { BACKUP_ONLY } from '../../support/run/settings.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
+import { REPOSITORY } from '../../support/util/repository.ts';
 import { mask } from './helpers.ts';
 
 /** BACKUP_FILES in the store. Each test has its own cluster name, and so its own directory. */
@@ -133,4 +134,22 @@ test('the BACKUP_FILES archive is written to, copied within and pruned from a bu
     ['first', 'second'].flatMap((prefix) => expectFiles(name).map((file) => `${prefix}/c/${file}`)),
   );
   await run(0, ['verify', '--store', 'copy'], env);
+});
+
+test('root without capabilities needs the x bit of a directory in BACKUP_FILES, as the warning says', async () => {
+  const directory = join(scratch, 'closed');
+  await mkdir(directory);
+  await writeFile(join(directory, 'ca.key'), 'private key', { mode: 0o600 });
+  const own = { CLUSTER_NAME: 'closed', BACKUP_FILES: directory, TERMINATION_LOG: join(scratch, 'log') };
+  const env = plainEnv({ ...site.cluster.env, ...site.env, ...BACKUP_ONLY, ...settings, ...own });
+  async function findWarning(mode: number): Promise<string | undefined> {
+    await chmod(directory, mode);
+    await site.cluster.etcdctl('put', 'key', 'value');
+    const args = ['--bounding-set=-all', '--inh-caps=-all', process.execPath, getJobScript()];
+    const stdout = await runProgram('setpriv', args, { cwd: REPOSITORY, env });
+    const { warnings, warningCodes } = JSON.parse(String(stdout.trim().split('\n').at(-1)));
+    return warnings[warningCodes.indexOf('backup-files-missing')];
+  }
+  assertMentions(await findWarning(0o600), 'ca.key', 'x bit');
+  assert.equal(await findWarning(0o700), undefined);
 });
