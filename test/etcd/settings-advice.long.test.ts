@@ -81,8 +81,9 @@ describe('history fills 84 % of the quota', () => {
         if (source === 'check') await it.run(findSettings((await it.check()).message));
         else {
           const { hasRun, text, stdout } = await it.guard();
-          const keepsAll = env.BACKUP_ENABLED && env.COMPACTION_RETENTION !== '500';
-          assert.equal(hasRun, !(keepsAll || env.COMPACTION_ENABLED || env.DEFRAG_ENABLED), stdout);
+          const keepsAll = env.BACKUP_ENABLED === 'false' && env.COMPACTION_RETENTION !== '500';
+          const lacksStep = env.COMPACTION_ENABLED === 'false' || env.DEFRAG_ENABLED === 'false';
+          assert.equal(hasRun, !keepsAll && !lacksStep, stdout);
           if (!hasRun) await it.run(findSettings(text));
         }
         assert.ok((await waitForStableSize(it.cluster)) < size / 2, source);
