@@ -14,7 +14,7 @@ image:
 #     --docker-server=HOST --docker-username=USER --docker-password=PASSWORD
 # imagePullSecrets: [registry]
 
-# Set this if etcd's data is not in /var/lib/etcd. A run checks its free space, and finds the other members there.
+# Set this if etcd's data is not in /var/lib/etcd. A run checks its free space, and finds the members there.
 # etcd:
 #   dataDir: /mnt/etcd
 
@@ -32,6 +32,7 @@ backup:
   ageRecipients:
     - age1... # the public key that age-keygen printed
   # Stores the PKI with each backup, for the loss of all nodes. The age key then also opens the cluster's CA keys.
+  # With encryption at rest, add the directory of the API server's encryption configuration.
   # files: [/etc/kubernetes/pki]
   # Adds a backup every hour, without maintenance.
   # schedule: "@hourly"

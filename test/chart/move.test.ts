@@ -126,7 +126,7 @@ const CLOUDS = {
 
 for (const [where, { blocks, store }] of Object.entries(CLOUDS)) {
   test(`all backups of a release move to ${where}, and only copied ones are deleted`, async () => {
-    const all = readBlocks('docs/move-store.md', 'Move to another store').map((block) =>
+    const all = readBlocks('docs/move-store.md', 'Steps').map((block) =>
       block
         .replaceAll(/(?:s3|gs):\/\/new\/etcd/g, store)
         .replaceAll('s3://old/etcd/production', `s3://${BUCKET}/old/prod`)
@@ -177,7 +177,7 @@ for (const [where, { blocks, store }] of Object.entries(CLOUDS)) {
 }
 
 test('helm rollback leads back to the old bucket', async () => {
-  const [name = '', , write = '', change = ''] = readBlocks('docs/move-store.md', 'Move to another store');
+  const [name = '', , write = '', change = ''] = readBlocks('docs/move-store.md', 'Steps');
   await runShell(`${name}${write}${change}`.replaceAll(/(?:aws|kubectl etcd-upkeep) /g, ': '));
   const history = JSON.parse(await runShell(`helm history etcd-upkeep ${NAMESPACE} --output=json`));
   await runShell(`helm rollback etcd-upkeep ${history.at(-3).revision} ${NAMESPACE}`);
