@@ -92,7 +92,10 @@ async function proposeSource(
   const sources = await gatherSources(target, diagnosis, own, context);
   const source = chooseSource(sources, isStalled);
   if (source === 'backup') {
-    print(diagnosis.outage?.text ?? '');
+    const { outage, hasData } = diagnosis;
+    print(outage?.text ?? '');
+    // The plan repeats it only as a reason to say no, and damage is none.
+    if (outage && hasData && typeof own === 'string') outage.text = '';
     return pickFromList(target, diagnosis, sources.backups, context);
   }
   print(describeProposal(source, sources, new Date(), replaceHealthy));
