@@ -24,7 +24,7 @@ annotations:
     - kind: added
       description: A check of the guard also stays after a rescue, and if etcd grows fast enough to be full before the next check.
     - kind: changed
-      description: A nearly full disk of kubelet or etcd stops the store from growing. A verified backup replaces at most one, of the finest rule.
+      description: A nearly full disk of kubelet or etcd stops the store from growing. Each verified backup then replaces at most one older backup, starting with those that the most frequent rule keeps.
     - kind: changed
       description: "`status` needs an action, and `check` warns, if backups are on and there is none."
     - kind: changed
@@ -32,7 +32,7 @@ annotations:
     - kind: changed
       description: A step that has nothing to do is skipped with a warning, also during an upgrade of etcd, or if a member joins.
     - kind: changed
-      description: After a rescue, the chat is notified again at 80, 90 and 97 % of the quota. Equal rescues are posted less often after the third of a day.
+      description: After a rescue, the chat is notified again at 80, 90 and 97 % of the quota. After three equal rescues in one day, further ones are posted less often.
     - kind: changed
       description: Chat messages point to `etcd-upkeep help CODE`. Advice names `kubectl set env`, and the largest resource and namespace.
     - kind: changed
