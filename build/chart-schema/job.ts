@@ -20,6 +20,8 @@ import {
 } from './keywords.ts';
 import { CIDR, padded, RESERVED_FLAGS, re, STORE_URL, UP_TO_AN_HOUR } from './patterns.ts';
 
+const POST_QUANTUM = matchString('^age1pq1.{60}');
+
 const etcd = object({
   endpoints: nullable(['array', 'string'], {
     minItems: 1,
@@ -149,6 +151,10 @@ const backup = object({
   ageRecipients: list(
     // Go's regular expressions repeat at most 1,000 times.
     describe('An age public key', matchString('^age1([a-z0-9]{58}|pq1[a-z0-9]{976}[a-z0-9]{976})$')),
+    refuse(
+      { type: 'array', allOf: [{ contains: POST_QUANTUM }, { contains: { not: POST_QUANTUM } }] },
+      'keys of one type, because a classic key cancels the protection of a post-quantum one (age1pq1...). age-keygen -pq creates a post-quantum key, and age-keygen -pq=false a classic one',
+    ),
   ),
   files: list(
     describe('An absolute path on the node, without a comma', matchString('^(/[.]?[^/,.][^/,]*)+/?$')),

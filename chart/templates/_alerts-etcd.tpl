@@ -91,8 +91,8 @@
     {{- /* The wait is in `for`, because an offset could exceed Prometheus' retention. Values that were changed take precedence. */}}
     {{- $alert := .Values.prometheusRule.alerts.EtcdNotCompacted }}
     {{- $wait := include "etcd-upkeep.compactionWaitHours" . | int64 }}
-    {{- if and $wait (eq (toString $alert.for) $defaults.alerts.EtcdNotCompacted.for) (eq (float64 $etcd.compaction.hours) $defaults.etcd.compaction.hours) }}
-    {{- $_ := set $alert "for" (printf "%dh" $wait) }}
+    {{- $waits := and $wait (eq (toString $alert.for) $defaults.alerts.EtcdNotCompacted.for) (eq (float64 $etcd.compaction.hours) $defaults.etcd.compaction.hours) }}
+    {{- if $waits }}
     {{- /* Otherwise one failed scrape would restart the wait. */}}
     {{- $compacted = printf "last_over_time(%s[1h])" $compacted }}
     {{- $current = printf "last_over_time(%s[1h])" $current }}
@@ -103,6 +103,9 @@
           <= max_over_time(etcd_debugging_mvcc_compact_revision{{ $selector }}[1h] offset {{ int64 $etcd.compaction.hours }}h)
         and
         {{ $current }} - {{ $compacted }} > {{ $minRevisions }}
+      {{- if $waits }}
+      for: {{ $wait }}h
+      {{- end }}
       annotations:
         summary: >-
           {{ $member }} has not been compacted for more than {{ int64 $etcd.compaction.hours }} hours
@@ -131,7 +134,7 @@ the default, and if runs do not compact.
 */}}
 {{- define "etcd-upkeep.compactionWaitHours" -}}
 {{- $retention := .Values.compaction.retention }}
-{{- $nextRun := include "etcd-upkeep.nextRunHours" . | int64 }}
+{{- $nextRun := .Derived.ageLimits.nextRunHours }}
 {{- if not .Values.compaction.enabled }}0
 {{- else if kindIs "string" $retention }}
 {{- /* One run writes the first mark, the window fills, and the next run compacts. */}}

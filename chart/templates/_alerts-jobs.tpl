@@ -3,7 +3,7 @@ Alerts on the CronJobs, from the metrics of kube-state-metrics: they need no Pus
 the guard also succeeds when there is nothing to do.
 */}}
 {{- define "etcd-upkeep.jobAlerts" -}}
-{{- $hours := include "etcd-upkeep.noSuccessHours" . }}
+{{- $hours := .Derived.ageLimits.runHours }}
 {{- $names := .Derived.names }}
 {{- $name := include "etcd-upkeep.fullname" . }}
 - name: etcd-upkeep-jobs
@@ -27,7 +27,7 @@ the guard also succeeds when there is nothing to do.
           The Job {{ if .Values.backup.enabled }}took no backup, or {{ end }}did not finish the maintenance. The pod's termination message and log give the
           cause. Fix it, then start a run manually.
     {{- if .Values.backup.schedule }}
-    {{- $minutes := include "etcd-upkeep.noBackupMinutes" . }}
+    {{- $minutes := .Derived.ageLimits.backupMinutes }}
     {{- $backup := dict "root" . "cronJob" $names.backup }}
     - alert: EtcdUpkeepBackupJobNoSuccess
       expr: time() - {{ include "etcd-upkeep.lastSuccess" $backup }} > {{ $minutes }} * 60

@@ -3,7 +3,7 @@
 {{/* With a textfile, each node has the metrics of its own runs, so only the newest count. */}}
 {{- define "etcd-upkeep.runAlerts" -}}
 {{- $runs := .Values.prometheusRule.runs }}
-{{- $hours := include "etcd-upkeep.noSuccessHours" . | int64 }}
+{{- $hours := .Derived.ageLimits.runHours }}
 {{- $shrunkTo := include "etcd-upkeep.formatValue" $runs.shrunkTo }}
 {{- $factor := include "etcd-upkeep.formatValue" $runs.slow.factor }}
 {{- $selector := include "etcd-upkeep.clusterSelector" . }}
@@ -163,7 +163,7 @@
           server usually expire on the same day, so renew all of them on each control-plane node. Then start a run manually.
     {{- if .Values.backup.schedule }}
     {{- /* These share no series with the alerts on runs, so that neither hides a failure of the other. */}}
-    {{- $minutes := include "etcd-upkeep.noBackupMinutes" . | int64 }}
+    {{- $minutes := .Derived.ageLimits.backupMinutes }}
     {{- $timestamp := "etcd_upkeep_backup_last_run_timestamp_seconds" }}
     {{- $success := printf "max_over_time(etcd_upkeep_backup_last_success_timestamp_seconds%s[%dm])" $selector (max 1440 (mul 2 $minutes)) }}
     - alert: EtcdUpkeepBackupNoSuccess
@@ -241,39 +241,6 @@
           Either there are no checks, or their metrics do not arrive. Check that the guard's pods start, and that their log
           has no warning about a failed request.
     {{- end }}
-{{- end }}
-
-{{/*
-Within how many hours the next run must have ended: the schedule's longest gap, at least a day, and two hours for the run and for
-daylight saving time. A schedule that starts less than once a year counts as daily, because its Jobs are created from outside.
-*/}}
-{{- define "etcd-upkeep.nextRunHours" -}}
-{{- $gap := divf (include "etcd-upkeep.longestGapMinutes" .Derived.schedules.run) 60 | ceil | int64 }}
-{{- if gt $gap (mul 366 24) }}{{ $gap = 24 }}{{ end }}
-{{- add 2 (max 24 $gap) }}
-{{- end }}
-
-{{/* After how many hours the last run is too old. The default counts as not set, because --reuse-values passes it too. */}}
-{{- define "etcd-upkeep.noSuccessHours" -}}
-{{- $hours := int64 .Values.prometheusRule.runs.noSuccessHours }}
-{{- if eq $hours (int64 .Derived.defaults.prometheusRule.runs.noSuccessHours) }}
-{{- include "etcd-upkeep.nextRunHours" . }}
-{{- else }}
-{{- $hours }}
-{{- end }}
-{{- end }}
-
-{{/*
-After how many minutes the last backup is too old: the schedule's longest gap, one missed backup (at most two hours, which also
-covers daylight saving time), and 15 minutes for the backup itself.
-*/}}
-{{- define "etcd-upkeep.noBackupMinutes" -}}
-{{- with include "etcd-upkeep.toInteger" .Values.prometheusRule.backup.noSuccessMinutes }}
-{{- . }}
-{{- else }}
-{{- $gap := include "etcd-upkeep.longestGapMinutes" .Values.backup.schedule }}
-{{- add $gap (min $gap 120) 15 }}
-{{- end }}
 {{- end }}
 
 {{/* After how many minutes checks count as stopped: twice the longest pause that the schedule can have, plus 30. */}}

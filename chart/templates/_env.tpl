@@ -1,105 +1,50 @@
-{{/* The environment variables of the containers. extraEnv overrides those of the chart. */}}
-
-{{/* The variables of a run (component ""), of "backup", "guard" or "test", with extraEnv. Arguments: root, component. */}}
-{{- define "etcd-upkeep.runEnv" -}}
-{{- with .root }}
-{{- $isBackup := eq $.component "backup" }}
-{{- $isGuard := eq $.component "guard" }}
-{{- $variables := include "etcd-upkeep.settings" .Values | fromJson }}
-{{- if $isGuard }}
-{{- /*
-Kubernetes writes each Job and pod of the guard about 15 times into etcd, with all variables. Without the defaults, that is a third
-less. The chart's defaults are those of the program.
+{{/*
+The environment variables of the containers. In a map of variables, a value is a literal, {secret, key} or {field}. An empty literal
+or `secret` is omitted, so that the program uses its default, but 0 and false are not. extraEnv overrides the chart's variables.
 */}}
-{{- range $name, $default := include "etcd-upkeep.settings" .Derived.defaults | fromJson }}
-{{- if eq (toJson $default) (get $variables $name | toJson) }}{{ $_ := unset $variables $name }}{{ end }}
-{{- end }}
-{{- $_ := set $variables "GUARD_QUOTA_USAGE" (include "etcd-upkeep.toNumber" .Values.guard.quotaUsage) }}
-{{- $_ := set $variables "GUARD_MIN_PAUSE" .Values.guard.minPause }}
-{{- $_ := set $variables "GUARD_EXPENDABLE" (join "," .Values.guard.expendable) }}
-{{- else if not $isBackup }}
-{{- /* A backup waits only briefly, because the next one comes soon. */}}
-{{- $_ := set $variables "LOCK_WAIT" .Values.lockWait }}
-{{- $_ := set $variables "MEMBER_WAIT" "2m" }}
-{{- end }}
-{{- $_ := set $variables "BACKUP_OVERDUE_AFTER" (include "etcd-upkeep.overdueAfter" .) }}
-{{- $stores := list .Derived.store }}
-{{- /* Without a second store, the job refuses all variables for it. */}}
-{{- if and .Derived.hasCopy (not $isGuard) }}
-{{- $stores = append $stores .Derived.copy }}
-{{- $_ := set $variables "BACKUP_COPY_STORE" .Values.backup.copy.store }}
-{{- $_ := set $variables "BACKUP_COPY_TIMEOUT" .Values.backup.copy.timeout }}
-{{- end }}
-{{- range $stores }}{{ $variables = merge $variables .settings .retention }}{{ end }}
-{{- $tls := .Values.etcd.tls }}
-{{- if $tls.enabled }}
-{{- $_ := set $variables "ETCDCTL_CACERT" (ternary "/etcd-ca/ca.crt" "/pki/ca.crt" (any $tls.ca.existingSecret $tls.ca.existingConfigMap)) }}
-{{- if ternary $tls.secretKeys.cert $tls.hostPath.cert (ne $tls.existingSecret "") }}
-{{- $_ := set $variables "ETCDCTL_CERT" "/pki/client.crt" }}
-{{- $_ := set $variables "ETCDCTL_KEY" "/pki/client.key" }}
-{{- end }}
-{{- end }}
-{{- if not (or (has .Values.activeDeadlineSeconds (list nil "")) $isBackup) }}
-{{- $_ := set $variables "ACTIVE_DEADLINE_SECONDS" .Derived.deadlines.run }}
-{{- end }}
-{{- if eq (include "etcd-upkeep.storeVolumeKind" .) "hostPath" }}
-{{- /* A directory in extraEnv can be below the mount of backup.hostPath, or on another volume. */}}
-{{- $mount := printf "%s/" (trimSuffix "/" .Values.backup.store) }}
-{{- $store := get .Derived.extraEnv "BACKUP_STORE" | include "etcd-upkeep.normalizeStoreUrl" | printf "%s/" }}
-{{- if not (hasPrefix "file:" $store) }}
-{{- $_ := set $variables "NODE_BACKUP_DIR" .Values.backup.hostPath }}
-{{- else if hasPrefix $mount $store }}
-{{- $_ := set $variables "NODE_BACKUP_DIR" (printf "%s/%s" .Values.backup.hostPath (trimPrefix $mount $store) | clean) }}
-{{- end }}
-{{- end }}
-{{- $_ := set $variables "ETCD_UPKEEP_NODE_SUBPATHS" (include "etcd-upkeep.hostSubPaths" .Values) }}
-{{- if .Derived.dataDir }}
-{{- $_ := set $variables (ternary "ETCD_DEFAULT_DATA_DIR" "ETCD_DATA_DIR" (empty .Values.etcd.dataDir)) "/etcd-data" }}
-{{- end }}
-{{- if .Values.metrics.textfile.enabled }}
-{{- $_ := set $variables "METRICS_TEXTFILE" (printf "/textfile/%s.prom" (include "etcd-upkeep.fullname" .)) }}
-{{- end }}
-{{- include "etcd-upkeep.env" (dict "root" . "variables" $variables) }}
-{{- if not (hasKey .Derived.extraEnv "NODE_NAME") }}
-- name: NODE_NAME
-  valueFrom:
-    fieldRef:
-      fieldPath: spec.nodeName
-{{- end }}
-{{- include "etcd-upkeep.etcdAuthEnv" . }}
-{{- range $stores }}{{ include "etcd-upkeep.env" (dict "root" $.root "variables" .secrets) }}{{ end }}
-{{- $heartbeat := ternary .Values.backup.heartbeat .Values.heartbeat $isBackup }}
-{{- $name := ternary "BACKUP_HEARTBEAT_URL" "HEARTBEAT_URL" $isBackup }}
-{{- include "etcd-upkeep.env" (dict "root" . "variables" (dict $name (dict "secret" $heartbeat.existingSecret "key" $heartbeat.secretKey))) }}
-{{- include "etcd-upkeep.notifyEnv" . }}
-{{- /* The guard would refuse the variables of the second store, and needs none of its secrets. */}}
-{{- include "etcd-upkeep.extraEnv" (dict "root" . "except" (ternary "^BACKUP_COPY_" "" $isGuard)) }}
-{{- end }}
-{{- end }}
-
-{{/* A backup is overdue when the first alert on a schedule that takes one would fire. The program's minimum is an hour. */}}
-{{- define "etcd-upkeep.overdueAfter" -}}
-{{- $minutes := include "etcd-upkeep.noSuccessHours" . | int64 | mul 60 }}
-{{- if .Values.backup.schedule }}{{ $minutes = include "etcd-upkeep.noBackupMinutes" . | int64 | max 60 | min $minutes }}{{ end }}
-{{- if mod $minutes 60 }}{{ $minutes }}m{{ else }}{{ div $minutes 60 }}h{{ end }}
-{{- end }}
 
 {{/*
-For the node script: a JSON map from the pod's path to the node's, for each subPath of a hostPath. kubelet hides the source of a
-subPath from the container runtime. Empty if no mount has a subPath. Takes the values.
+Sets .Derived.variables to these maps of variables:
+  settings  those that have one value each
+  shared    the other literals of every pod that connects to the cluster's etcd
+  auth      a list of two maps, for the user and the password
+  notify    those for the chat
 */}}
-{{- define "etcd-upkeep.hostSubPaths" -}}
-{{- $paths := dict }}
-{{- $hasSubPath := false }}
-{{- range $mount := .extraVolumeMounts }}
-{{- $hasSubPath = or $hasSubPath .subPath .subPathExpr }}
-{{- range $.extraVolumes }}
-{{- if and $mount.subPath .hostPath (eq .name $mount.name) }}
-{{- $_ := set $paths (printf "/%s" $mount.mountPath | clean) (printf "%s/%s" .hostPath.path $mount.subPath | clean) }}
+{{- define "etcd-upkeep.deriveVariables" }}
+{{- $tls := .Values.etcd.tls }}
+{{- $caFile := ternary "/etcd-ca/ca.crt" "/pki/ca.crt" (any $tls.ca.existingSecret $tls.ca.existingConfigMap) }}
+{{- $hasClientCertificate := all $tls.enabled (ternary $tls.secretKeys.cert $tls.hostPath.cert (ne $tls.existingSecret "")) }}
+{{- $hostPath := ternary .Values.backup.hostPath "" (eq .Derived.storeVolume "hostPath") }}
+{{- $overdue := .Derived.ageLimits.overdueMinutes }}
+{{- $shared := mergeOverwrite (dict
+  "ETCDCTL_CACERT" (ternary $caFile "" $tls.enabled)
+  "ETCDCTL_CERT" (ternary "/pki/client.crt" "" $hasClientCertificate)
+  "ETCDCTL_KEY" (ternary "/pki/client.key" "" $hasClientCertificate)
+  (ternary "ETCD_DEFAULT_DATA_DIR" "ETCD_DATA_DIR" (empty .Values.etcd.dataDir)) (and .Derived.dataDir "/etcd-data")
+  "NODE_BACKUP_DIR" (include "etcd-upkeep.locateStoreOnNode" (dict "root" . "hostPath" $hostPath))
+  "ETCD_UPKEEP_NODE_SUBPATHS" (include "etcd-upkeep.hostSubPaths" .Values)
+  "BACKUP_OVERDUE_AFTER" (ternary (printf "%dh" (div $overdue 60)) (printf "%dm" $overdue) (eq (mod $overdue 60) 0))
+  "METRICS_TEXTFILE" (ternary (printf "/textfile/%s.prom" (include "etcd-upkeep.fullname" .)) "" .Values.metrics.textfile.enabled)
+) .Derived.store.settings .Derived.store.retention }}
+{{- /* Without a second store, the job refuses all variables for it. */}}
+{{- if .Derived.hasCopy }}
+{{- $copy := dict "BACKUP_COPY_STORE" .Values.backup.copy.store "BACKUP_COPY_TIMEOUT" .Values.backup.copy.timeout }}
+{{- $shared = mergeOverwrite $shared $copy .Derived.copy.settings .Derived.copy.retention }}
 {{- end }}
-{{- end }}
-{{- end }}
-{{- if $hasSubPath }}{{ toJson $paths }}{{ end }}
+{{- $auth := .Values.etcd.auth }}
+{{- $notify := .Values.notify }}
+{{- $_ := set .Derived "variables" (dict
+  "settings" (include "etcd-upkeep.settings" .Values | fromJson)
+  "shared" $shared
+  "auth" (list
+    (dict "ETCDCTL_USER" ($auth.username | default (dict "secret" $auth.existingSecret "key" $auth.secretKeys.username)))
+    (dict "ETCDCTL_PASSWORD" (dict "secret" $auth.existingSecret "key" $auth.secretKeys.password))
+  )
+  "notify" (dict
+    "NOTIFY_ON" (ternary "" $notify.when (eq $notify.when "problem"))
+    "NOTIFY_WEBHOOK_URL" (dict "secret" $notify.existingSecret "key" $notify.secretKey)
+  )
+) }}
 {{- end }}
 
 {{/* The variables that have one value each, as a JSON map. Takes the values. */}}
@@ -150,43 +95,72 @@ subPath from the container runtime. Empty if no mount has a subPath. Takes the v
 ) }}
 {{- end }}
 
-{{/* The variables from notify. */}}
-{{- define "etcd-upkeep.notifyEnv" }}
-{{- $notify := .Values.notify }}
-{{- include "etcd-upkeep.env" (dict "root" . "variables" (dict
-  "NOTIFY_ON" (ternary "" $notify.when (eq $notify.when "problem"))
-  "NOTIFY_WEBHOOK_URL" (dict "secret" $notify.existingSecret "key" $notify.secretKey)
-)) }}
+{{/* The store's directory on the node. Empty if that is unknown. Arguments: root, hostPath (empty if none is mounted). */}}
+{{- define "etcd-upkeep.locateStoreOnNode" -}}
+{{- /* A directory in extraEnv can be below the mount of backup.hostPath, or on another volume. */}}
+{{- $mount := printf "%s/" (trimSuffix "/" .root.Values.backup.store) }}
+{{- $store := get .root.Derived.extraEnv "BACKUP_STORE" | include "etcd-upkeep.normalizeStoreUrl" | printf "%s/" }}
+{{- if not (hasPrefix "file:" $store) }}{{ .hostPath }}
+{{- else if and .hostPath (hasPrefix $mount $store) }}{{ printf "%s/%s" .hostPath (trimPrefix $mount $store) | clean }}
 {{- end }}
-
-{{/* The variables from etcd.auth. */}}
-{{- define "etcd-upkeep.etcdAuthEnv" }}
-{{- $auth := .Values.etcd.auth }}
-{{- $user := $auth.username | default (dict "secret" $auth.existingSecret "key" $auth.secretKeys.username) }}
-{{- $password := dict "secret" $auth.existingSecret "key" $auth.secretKeys.password }}
-{{- include "etcd-upkeep.env" (dict "root" . "variables" (dict "ETCDCTL_USER" $user)) }}
-{{- include "etcd-upkeep.env" (dict "root" . "variables" (dict "ETCDCTL_PASSWORD" $password)) }}
 {{- end }}
 
 {{/*
-The variables of a map that extraEnv does not set. A value is a literal, or a map with `secret` and `key`. An empty literal or
-`secret` is omitted, so that the program uses its default, but 0 and false are not.
-Arguments: root, variables.
+For the node script: a JSON map from the pod's path to the node's, for each subPath of a hostPath. kubelet hides the source of a
+subPath from the container runtime. Empty if no mount has a subPath. Takes the values.
 */}}
+{{- define "etcd-upkeep.hostSubPaths" -}}
+{{- $paths := dict }}
+{{- $hasSubPath := false }}
+{{- range $mount := .extraVolumeMounts }}
+{{- $hasSubPath = or $hasSubPath .subPath .subPathExpr }}
+{{- range $.extraVolumes }}
+{{- if and $mount.subPath .hostPath (eq .name $mount.name) }}
+{{- $_ := set $paths (printf "/%s" $mount.mountPath | clean) (printf "%s/%s" .hostPath.path $mount.subPath | clean) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if $hasSubPath }}{{ toJson $paths }}{{ end }}
+{{- end }}
+
+{{/*
+The env of a container that connects to the cluster's etcd.
+Arguments: root, variables (which override the shared ones), heartbeat (a map of one variable), and optionally except.
+*/}}
+{{- define "etcd-upkeep.etcdEnv" -}}
+{{- with .root.Derived }}
+{{- $maps := concat
+  (list (mergeOverwrite dict .variables.shared $.variables) (dict "NODE_NAME" (dict "field" "spec.nodeName")))
+  .variables.auth
+  (list .store.secrets (ternary .copy.secrets dict .hasCopy) $.heartbeat .variables.notify)
+}}
+{{- include "etcd-upkeep.env" (dict "root" $.root "maps" $maps "except" $.except) }}
+{{- include "etcd-upkeep.extraEnv" (dict "root" $.root "except" $.except) }}
+{{- end }}
+{{- end }}
+
+{{/* The variables of a list of maps that extraEnv does not set. Arguments: root, maps, and optionally except, a regular expression for names. */}}
 {{- define "etcd-upkeep.env" }}
-{{- range $name, $value := .variables }}
-{{- if hasKey $.root.Derived.extraEnv $name }}
-{{- else if kindIs "map" $value }}
-{{- if $value.secret }}
+{{- range .maps }}
+{{- range $name, $value := . }}
+{{- if or (hasKey $.root.Derived.extraEnv $name) (and $.except (regexMatch $.except $name)) }}
+{{- else if not (kindIs "map" $value) }}
+{{- if ne (toString $value) "" }}
+- name: {{ $name }}
+  value: {{ include "etcd-upkeep.formatValue" $value | quote }}
+{{- end }}
+{{- else if $value.field }}
+- name: {{ $name }}
+  valueFrom:
+    fieldRef:
+      fieldPath: {{ $value.field }}
+{{- else if $value.secret }}
 - name: {{ $name }}
   valueFrom:
     secretKeyRef:
       name: {{ $value.secret | quote }}
       key: {{ $value.key | quote }}
 {{- end }}
-{{- else if ne (toString $value) "" }}
-- name: {{ $name }}
-  value: {{ include "etcd-upkeep.formatValue" $value | quote }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -84,9 +84,8 @@ both, because selectors use them.
 */}}
 {{- define "etcd-upkeep.metadata" -}}
 {{- $component := .component | default "" }}
-{{- $own := include "etcd-upkeep.labels" .root | fromYaml }}
-{{- if $component }}{{ $_ := set $own "app.kubernetes.io/component" $component }}{{ end }}
-{{- $labels := include "etcd-upkeep.mergeMaps" (list .root.Values.commonLabels .labels $own) | fromYaml }}
+{{- $labels := mergeOverwrite dict .root.Values.commonLabels (.labels | default dict) .root.Derived.labels }}
+{{- if $component }}{{ $_ := set $labels "app.kubernetes.io/component" $component }}{{ end }}
 {{- /* Network policies and selectors use this label to find the pods of a component. */}}
 {{- $reserved := list "guard" "drill" "browse" }}
 {{- if .root.Values.backup.schedule }}{{ $reserved = append $reserved "backup" }}{{ end }}
@@ -99,7 +98,7 @@ namespace: {{ $.namespace | default $.root.Release.Namespace | quote }}
 {{ end -}}
 labels:
   {{- toYaml $labels | nindent 2 }}
-{{- with include "etcd-upkeep.mergeMaps" (list .root.Values.commonAnnotations .annotations) | fromYaml }}
+{{- with mergeOverwrite dict .root.Values.commonAnnotations (.annotations | default dict) }}
 annotations:
   {{- toYaml . | nindent 2 }}
 {{- end }}

@@ -17,7 +17,7 @@ ignore. Arguments: root, component.
 {{- $context := dict "egress" $egress "root" . }}
 {{- $heartbeats := list }}
 {{- if eq $.component "run" }}
-{{- $endpoints := dig "ETCDCTL_ENDPOINTS" (join "," .Values.etcd.endpoints) $extraEnv | include "etcd-upkeep.parseEndpoints" | fromJsonArray }}
+{{- $endpoints := .Derived.endpoints | include "etcd-upkeep.parseEndpoints" | fromJsonArray }}
 {{- include "etcd-upkeep.allow" (dict "egress" $egress "target" $policy.etcd "urls" $endpoints "defaultPort" 2379) }}
 {{- $backupHeartbeat := and .Values.backup.schedule (dig "BACKUP_HEARTBEAT_URL" .Values.backup.heartbeat.existingSecret $extraEnv) }}
 {{- $heartbeats = list (dig "HEARTBEAT_URL" .Values.heartbeat.existingSecret $extraEnv) $backupHeartbeat | compact }}

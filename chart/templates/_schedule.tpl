@@ -1,5 +1,5 @@
 {{/*
-Schedules and deadlines. The schedules that the chart chooses avoid the minutes of all others: the pods can share a ReadWriteOnce
+Schedules. Those that the chart chooses avoid the minutes of all others: the pods can share a ReadWriteOnce
 volume, and a check that starts together with a run sees no lock yet.
 */}}
 
@@ -213,73 +213,4 @@ a date has to match only one of day and weekday if both are restricted.
 {{- range get $one $field }}{{ if has . (get $other $field) }}{{ $_ := set $shared $field true }}{{ end }}{{ end }}
 {{- end }}
 {{- if and $shared.minutes $shared.hours }}yes{{ end }}
-{{- end }}
-
-{{/*
-Fails if a duration exceeds its maximum, because the schema cannot add: 23h90m is more than 24h. Sets .Derived.deadlines, in
-seconds: `run`, `backup` and `browse` for their Jobs or pods, and `longestRun`, which a run without retries can take.
-`hasComparison` says whether `longestRun` includes the comparison of the members.
-*/}}
-{{- define "etcd-upkeep.deriveDeadlines" }}
-{{- if gt (include "etcd-upkeep.formatValue" .Values.compaction.retention | include "etcd-upkeep.toSeconds" | int64) (mul 3650 86400) }}
-{{- fail "\n\ncompaction.retention is above the maximum of 3650d. Lower it, or set compaction.enabled to false." }}
-{{- end }}
-{{- $seconds := dict }}
-{{- range $key, $duration := dict
-  "etcd.dialTimeout" .Values.etcd.dialTimeout
-  "etcd.commandTimeout" .Values.etcd.commandTimeout
-  "backup.timeout" .Values.backup.timeout
-  "backup.copy.timeout" .Values.backup.copy.timeout
-  "compaction.timeout" .Values.compaction.timeout
-  "defrag.timeout" .Values.defrag.timeout
-  "defrag.wait" .Values.defrag.wait
-  "lockWait" .Values.lockWait
-  "guard.minPause" .Values.guard.minPause
-  "guard.staticPod.every" .Values.guard.staticPod.every
-  "drill.kubernetes.startupTimeout" .Values.drill.kubernetes.startupTimeout
-  "browse.ttl" .Values.browse.ttl
-}}
-{{- $_ := set $seconds $key (toString $duration | include "etcd-upkeep.toSeconds" | int64) }}
-{{- if gt (get $seconds $key) 86400 }}
-{{- fail (printf "\n\n%s is %s, but the maximum is 24h. Lower it." $key $duration) }}
-{{- end }}
-{{- end }}
-{{- $preflight := 900 }}
-{{- $backup := get $seconds "backup.timeout" }}
-{{- /* The snapshots that only compare the members get as much time as the backup. */}}
-{{- $comparison := ternary $backup 0 (ne (toString .Values.consistencyCheck) "false") }}
-{{- $defrag := get $seconds "defrag.timeout" }}
-{{- $copy := 0 }}
-{{- if .Derived.hasCopy }}{{ $copy = ternary $backup (get $seconds "backup.copy.timeout") (empty .Values.backup.copy.timeout) }}{{ end }}
-{{- /* A run waits for a backup in progress, even beyond lockWait. */}}
-{{- $lock := max $seconds.lockWait (ternary 0 (add $comparison $backup) (empty .Values.backup.schedule)) }}
-{{- $members := max (int64 .Values.etcd.members) (len .Values.etcd.endpoints) }}
-{{- $perMember := add (get $seconds "compaction.timeout") $defrag (get $seconds "defrag.wait") }}
-{{- /*
-Only a backup is retried, so the other times count once. Only one member can overrun: the run waits for its defragmentation up to
-three times the timeout, then ends the step.
-*/}}
-{{- $afterBackup := add (mul $members $perMember) (mul 2 $defrag) $copy }}
-{{- $unretried := add $lock $comparison $afterBackup }}
-{{- /* A single member is not compared. The default deadlines keep that time as a reserve. */}}
-{{- $longestBackup := add $backup (ternary $comparison 0 (gt $members 1)) }}
-{{- $longestLock := max $seconds.lockWait (ternary 0 $longestBackup (empty .Values.backup.schedule)) }}
-{{- /* They also keep the time of a step that is off. */}}
-{{- $unused := 0 }}
-{{- if not .Values.compaction.enabled }}{{ $unused = mul $members (get $seconds "compaction.timeout") }}{{ end }}
-{{- if not .Values.defrag.enabled }}{{ $unused = add $unused (mul $members (add $defrag (get $seconds "defrag.wait"))) (mul 2 $defrag) }}{{ end }}
-{{- /* A longer deadline is rejected for a pod. It overflows in the Job controller, which then ends the Job immediately. */}}
-{{- $maximum := 2147483647 }}
-{{- $run := min $maximum (add (mul (add1 .Values.backoffLimit) (add $preflight $backup)) $unretried) }}
-{{- if not (has .Values.activeDeadlineSeconds (list nil "")) }}
-{{- $run = include "etcd-upkeep.toInteger" .Values.activeDeadlineSeconds | int64 }}
-{{- end }}
-{{- /* backup.schedule gets the time of one attempt: an early failure is retried, and few Jobs pile up if none can start. */}}
-{{- $_ := set .Derived "deadlines" (dict
-  "run" $run
-  "backup" (min $run (add $preflight $comparison $backup $copy))
-  "browse" (min $maximum (add .Values.drill.activeDeadlineSeconds (get $seconds "browse.ttl")))
-  "longestRun" (sub (add $longestLock $longestBackup $afterBackup) $unused)
-  "hasComparison" (gt $longestBackup $backup)
-) }}
 {{- end }}

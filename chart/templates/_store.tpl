@@ -2,10 +2,12 @@
 
 {{/*
 Sets .Derived.store or .Derived.copy, as `owner` says, to a map with these keys:
-  prefix    the start of the names of its variables: "" or "BACKUP_COPY_"
-  settings  the variables for a bucket that have literal values
-  secrets   the variables for a bucket that come from Secrets
-  files     the files for a bucket, for fileVolumes
+  prefix     the start of the names of its variables: "" or "BACKUP_COPY_"
+  settings   the variables for a bucket that have literal values
+  secrets    the variables for a bucket that come from Secrets
+  files      the files for a bucket, for fileVolumes
+  retention  the variables for the rules. Every pod that prunes gets them, or it would delete hourly backups
+  rules      the counts that a run applies. None for a copy that inherits them
 Arguments: root, owner, values (.Values.backup or its `copy`), prefix.
 */}}
 {{- define "etcd-upkeep.deriveStore" }}
@@ -37,16 +39,16 @@ Arguments: root, owner, values (.Values.backup or its `copy`), prefix.
 {{- $files = append $files (dict "directory" (print $.owner "-google") "name" "credentials.json" "secret" . "key" $gcs.secretKey) }}
 {{- $_ := set $settings (print $.prefix "GOOGLE_APPLICATION_CREDENTIALS") (printf "/%s-google/credentials.json" $.owner) }}
 {{- end }}
-{{- $_ := set .root.Derived .owner (dict "prefix" .prefix "settings" $settings "secrets" $secrets "files" $files) }}
-{{- include "etcd-upkeep.deriveRetention" . }}
+{{- $given := dict "prefix" .prefix "values" .values "env" .root.Derived.extraEnv "hasBackupSchedule" .root.Values.backup.schedule }}
+{{- $retention := include "etcd-upkeep.resolveRetention" $given | fromJson }}
+{{- $_ := set .root.Derived .owner (dict "prefix" .prefix "settings" $settings "secrets" $secrets "files" $files "retention" $retention.variables "rules" $retention.rules) }}
 {{- end }}
 
 {{/*
-Adds two keys to the result of deriveStore, and has the same arguments:
-  retention  the variables for the rules. Every pod that prunes gets them, or it would delete hourly backups
-  rules      the counts that a run applies, as the program computes them. None for a copy that inherits them
+The `variables` for a store's rules, and the `rules` that the program computes from them, as JSON.
+Arguments: prefix, values, env (variables that override them), hasBackupSchedule.
 */}}
-{{- define "etcd-upkeep.deriveRetention" }}
+{{- define "etcd-upkeep.resolveRetention" }}
 {{- $prefix := printf "%sKEEP_" (.prefix | default "BACKUP_") }}
 {{- $variables := dict }}
 {{- $rules := dict }}
@@ -54,9 +56,9 @@ Adds two keys to the result of deriveStore, and has the same arguments:
 {{- $name := print $prefix (upper $rule) }}
 {{- $count := get $.values (printf "keep%s" (title $rule)) | include "etcd-upkeep.toInteger" }}
 {{- $_ := set $variables $name $count }}
-{{- with dig $name $count $.root.Derived.extraEnv | trim }}{{ $_ := set $rules $rule . }}{{ end }}
+{{- with dig $name $count $.env | trim }}{{ $_ := set $rules $rule . }}{{ end }}
 {{- end }}
-{{- if or $rules (eq .owner "store") }}
+{{- if or $rules (not .prefix) }}
 {{- /*
 backup.schedule adds 24 hourly backups, unless the store may keep every backup (a count from a Secret can be 0). With those, the
 program disables its default for `last` if a daily or weekly rule is set, so the chart sets it.
@@ -64,7 +66,7 @@ program disables its default for `last` if a daily or weekly rule is set, so the
 {{- $hasLimit := not $rules.last }}
 {{- range $rules }}{{ $hasLimit = or $hasLimit (gt (atoi .) 0) }}{{ end }}
 {{- $added := dict }}
-{{- if and .root.Values.backup.schedule $hasLimit (not $rules.hourly) }}
+{{- if and .hasBackupSchedule $hasLimit (not $rules.hourly) }}
 {{- $_ := set $added "hourly" "24" }}
 {{- if and (not $rules.last) (or $rules.daily $rules.weekly) }}{{ $_ := set $added "last" "7" }}{{ end }}
 {{- end }}
@@ -76,9 +78,7 @@ program disables its default for `last` if a daily or weekly rule is set, so the
 {{- $_ := set $rules "last" "7" }}
 {{- end }}
 {{- end }}
-{{- $store := get .root.Derived .owner }}
-{{- $_ := set $store "retention" $variables }}
-{{- $_ := set $store "rules" $rules }}
+{{- toJson (dict "variables" $variables "rules" $rules) }}
 {{- end }}
 
 {{/* Rules in words. Takes a map of rules. */}}
@@ -88,58 +88,4 @@ program disables its default for `last` if a daily or weekly rule is set, so the
 {{- if ne (get $ . | default "0") "0" }}{{ $parts = append $parts (printf "%s %s" (get $ .) .) }}{{ end }}
 {{- end }}
 {{- join ", " $parts | default "every backup" }}
-{{- end }}
-
-{{/* The volume of a file:// store: "hostPath", "claim" or "none". */}}
-{{- define "etcd-upkeep.storeVolumeKind" -}}
-{{- $backup := .Values.backup }}
-{{- if or (not $backup.enabled) (regexMatch "^(s3|gs|azblob)://" $backup.store) }}none
-{{- else if $backup.persistence.enabled }}claim
-{{- else if $backup.hostPath }}hostPath
-{{- else }}
-{{- include "etcd-upkeep.checkStoreMounted" (dict "root" . "store" $backup.store "hint" "backup.store. Set backup.hostPath (a directory on the node) or backup.persistence.enabled, or mount") }}none
-{{- end }}
-{{- end }}
-
-{{/*
-The entries for splitVolumes of the store, of the files for a bucket, and the extra ones, because one of them can be the store.
-Arguments: root, readOnly.
-*/}}
-{{- define "etcd-upkeep.storeVolumes" }}
-{{- $values := .root.Values }}
-{{- include "etcd-upkeep.fileVolumes" .root.Derived.store.files }}
-{{- $kind := include "etcd-upkeep.storeVolumeKind" .root }}
-{{- if ne $kind "none" }}
-- name: backups
-  mount: { mountPath: {{ $values.backup.store | trimPrefix "file://" | quote }}{{ if .readOnly }}, readOnly: true{{ end }} }
-  {{- if eq $kind "claim" }}
-  persistentVolumeClaim:
-    claimName: {{ include "etcd-upkeep.claimName" .root | quote }}
-  {{- else }}
-  hostPath:
-    path: {{ $values.backup.hostPath | quote }}
-    type: DirectoryOrCreate
-  {{- end }}
-{{- end }}
-{{- range $values.extraVolumes }}
-- {{ toJson . }}
-{{- end }}
-{{- range $values.extraVolumeMounts }}
-- mount: {{ toJson . }}
-{{- end }}
-{{- end }}
-
-{{/*
-Fails if no extraVolumeMount contains a file:// store, because backups would be lost with the pod.
-Arguments: root, store, hint.
-*/}}
-{{- define "etcd-upkeep.checkStoreMounted" -}}
-{{- $store := .store | trimPrefix "file://" | trimSuffix "/" }}
-{{- $mounted := false }}
-{{- range .root.Values.extraVolumeMounts }}
-{{- $mounted = or $mounted (hasPrefix (printf "%s/" (trimSuffix "/" .mountPath)) (printf "%s/" $store)) }}
-{{- end }}
-{{- if not $mounted }}
-{{- fail (printf "\n\nNothing is mounted at %s, the directory of %s one of extraVolumes there with extraVolumeMounts." $store .hint) }}
-{{- end }}
 {{- end }}

@@ -17,20 +17,6 @@ A changed image alone is not refused, because an admission webhook can have chan
 {{- end }}
 {{- end }}
 
-{{/* For NOTES.txt: what a confirmed upgrade has dropped, or that the image has returned to its default. */}}
-{{- define "etcd-upkeep.droppedValuesWarning" }}
-{{- $dropped := include "etcd-upkeep.findDroppedValues" . | fromJson }}
-{{- if or $dropped.lines $dropped.image }}
-{{- $revision := sub .Release.Revision 1 }}
-
-WARNING: With this upgrade, {{ include "etcd-upkeep.describeDroppedValues" (dict "root" . "dropped" $dropped) }}
-If you intended that, ignore this warning. Otherwise do both steps before that run starts:
-1. Save the previous values. If helm history shows that revision {{ $revision }} failed, use the last one before it that succeeded.
-     helm -n {{ .Release.Namespace }} get values {{ .Release.Name }} --revision {{ $revision }} -o yaml > previous.yaml
-2. Repeat this upgrade, with --values previous.yaml in front of its other values.
-{{- end }}
-{{- end }}
-
 {{/* Arguments: root, dropped. */}}
 {{- define "etcd-upkeep.describeDroppedValues" -}}
 these values are dropped. That applies from the next run{{ if not .root.Values.backup.enabled }} (for backup.*, once backups are enabled){{ end }}:
@@ -54,7 +40,7 @@ revision 1. It depends on the live CronJob's confirmation, so a number that stay
 {{- $dropped := dict }}
 {{- with and .Release.IsUpgrade (lookup "batch/v1" "CronJob" .Release.Namespace (include "etcd-upkeep.fullname" .)) }}
 {{- $old := include "etcd-upkeep.readPod" .spec.jobTemplate.spec.template.spec | fromJson }}
-{{- $new := include "etcd-upkeep.runPod" (dict "root" $ "component" "") | fromYaml | include "etcd-upkeep.readPod" | fromJson }}
+{{- $new := (include "etcd-upkeep.runJob" $ | fromYaml).template.spec | include "etcd-upkeep.readPod" | fromJson }}
 {{- $backup := $.Values.backup }}
 {{- $hasCopy := dig "BACKUP_COPY_STORE" $backup.copy.store $.Derived.extraEnv }}
 {{- $lines := list }}
@@ -64,10 +50,10 @@ revision 1. It depends on the live CronJob's confirmation, so a number that stay
 {{- with and $hasCopy (include "etcd-upkeep.listDroppedRules" (dict "root" $ "env" $old.env "key" "backup.copy" "values" $backup.copy)) }}
 {{- $lines = printf "%s: the run keeps %s in the second store. If the previous rules kept more, it DELETES those copies" . ($.Derived.copy.rules | default $.Derived.store.rules | include "etcd-upkeep.describeRules") | append $lines }}
 {{- end }}
-{{- $previous := include "etcd-upkeep.readRules" (dict "env" $old.env "owner" "store" "prefix" "") | fromJson }}
+{{- $previous := (include "etcd-upkeep.resolveRetention" (dict "env" $old.env "prefix" "" "values" dict) | fromJson).rules }}
 {{- $lines = include "etcd-upkeep.describeDisabledRules" (dict "root" $ "env" $old.env "key" "backup" "old" $previous "new" $.Derived.store.rules) | append $lines }}
 {{- if and $hasCopy $old.env.BACKUP_COPY_STORE $.Derived.copy.rules }}
-{{- $previous = include "etcd-upkeep.readRules" (dict "env" $old.env "owner" "copy" "prefix" "BACKUP_COPY_") | fromJson | default $previous }}
+{{- $previous = (include "etcd-upkeep.resolveRetention" (dict "env" $old.env "prefix" "BACKUP_COPY_" "values" dict) | fromJson).rules | default $previous }}
 {{- $lines = include "etcd-upkeep.describeDisabledRules" (dict "root" $ "env" $old.env "key" "backup.copy" "old" $previous "new" $.Derived.copy.rules) | append $lines }}
 {{- end }}
 {{- $lines = compact $lines }}
@@ -87,7 +73,7 @@ revision 1. It depends on the live CronJob's confirmation, so a number that stay
 {{- $lines = append $lines "clusterName: the run uses a new directory in the store, and does NOT compare its backup with the previous ones" }}
 {{- end }}
 {{- if and (eq $new.repository $.Derived.defaults.image.repository) (ne $old.repository $new.repository) }}
-{{- $_ := printf "image.repository (or global.imageRegistry): the image is %s. If the nodes cannot pull it, NO RUN and no guard can start" (include "etcd-upkeep.image" $) | set $dropped "image" }}
+{{- $_ := printf "image.repository (or global.imageRegistry): the image is %s. If the nodes cannot pull it, NO RUN and no guard can start" $.Derived.image | set $dropped "image" }}
 {{- end }}
 {{- $hash := dig "annotations" "etcd-upkeep/confirmed" "" .metadata | append $lines | toJson | sha256sum | adler32sum }}
 {{- $_ := set $dropped "lines" $lines }}
@@ -103,20 +89,13 @@ revision 1. It depends on the live CronJob's confirmation, so a number that stay
 {{- $name := printf "%s_KEEP_%s" (replace "." "_" $.key) $rule | upper }}
 {{- $was := get $.env $name }}
 {{- $is := dig $name (get $.values (print "keep" $rule)) $.root.Derived.extraEnv | toString }}
-{{- /* deriveRetention adds these two counts for backup.schedule. */}}
+{{- /* resolveRetention adds these two counts for backup.schedule. */}}
 {{- $mayBeAdded := has (print $rule $was) (list "Hourly24" "Last7") }}
 {{- if and $was (not $is) (not (and $mayBeAdded $.root.Values.backup.schedule)) }}
 {{- $dropped = printf "%s.keep%s%s" $.key $rule (ternary " (or backup.schedule)" "" (and $mayBeAdded (eq $rule "Hourly"))) | append $dropped }}
 {{- end }}
 {{- end }}
 {{- join ", " $dropped }}
-{{- end }}
-
-{{/* The counts that a run with these variables applies, as JSON. Arguments: env, and owner and prefix as for deriveRetention. */}}
-{{- define "etcd-upkeep.readRules" }}
-{{- $root := dict "Values" (dict "backup" dict) "Derived" (dict "extraEnv" .env .owner dict) }}
-{{- include "etcd-upkeep.deriveRetention" (dict "root" $root "owner" .owner "prefix" .prefix "values" dict) }}
-{{- (get $root.Derived .owner).rules | toJson }}
 {{- end }}
 
 {{/*

@@ -2,16 +2,16 @@
 
 {{/*
 Every template starts with this. A value that is null or missing gets its default, because a template would fail or, worse, read
-it as 0. Numeric strings become numbers, and an empty string does not become 0. It also sets .Derived: see _derived.tpl. Only the
-first template does the work, because Helm gives all of them the same context.
+it as 0. Numeric strings become numbers, and an empty string does not become 0. Then it sets .Derived, and checks the values.
+Nothing changes either afterwards. Only the first template does the work, because Helm gives all of them the same context.
 */}}
 {{- define "etcd-upkeep.normalizeValues" -}}
 {{- if not (hasKey . "Derived") }}
 {{- $defaults := include "etcd-upkeep.defaults" . | fromYaml }}
-{{- $_ := set . "Derived" (dict "defaults" (deepCopy $defaults)) }}
-{{- include "etcd-upkeep.applyDefaults" (dict "values" .Values "defaults" $defaults) }}
+{{- include "etcd-upkeep.applyDefaults" (dict "values" .Values "defaults" (deepCopy $defaults)) }}
 {{- include "etcd-upkeep.normalizeSpellings" .Values }}
-{{- include "etcd-upkeep.derive" . }}
+{{- include "etcd-upkeep.derive" (dict "root" . "defaults" $defaults) }}
+{{- include "etcd-upkeep.checkValues" . }}
 {{- end }}
 {{- end }}
 
@@ -24,7 +24,10 @@ first template does the work, because Helm gives all of them the same context.
 {{- else if and (kindIs "map" $value) (or (not $default) (has $key (list "labels" "podSecurityContext" "resources" "securityContext"))) }}
 {{- /* The user chooses the keys of this map, so missing keys stay missing. */}}
 {{- include "etcd-upkeep.dropNulls" $value }}
-{{- if hasSuffix "ecurityContext" $key }}{{ include "etcd-upkeep.convertIds" $value }}{{ end }}
+{{- /* The API server accepts only numbers as the IDs of users and groups. */}}
+{{- range $name, $id := ternary $value dict (hasSuffix "ecurityContext" $key) }}
+{{- if and (kindIs "string" $id) (regexMatch "^[0-9]+$" (toString $id)) }}{{ $_ := set $value $name (float64 $id | int64) }}{{ end }}
+{{- end }}
 {{- else if kindIs "map" $value }}
 {{- include "etcd-upkeep.applyDefaults" (dict "values" $value "defaults" $default) }}
 {{- else if and (eq $key "retention") (kindIs "string" $value) (regexMatch "[a-zA-Z]" (toString $value)) }}
@@ -45,16 +48,6 @@ first template does the work, because Helm gives all of them the same context.
 {{- $_ := unset $map $key }}
 {{- else if kindIs "map" $value }}
 {{- include "etcd-upkeep.dropNulls" $value }}
-{{- end }}
-{{- end }}
-{{- end }}
-
-{{/* Converts the IDs of users and groups from strings, because the API server only accepts numbers. */}}
-{{- define "etcd-upkeep.convertIds" }}
-{{- $map := . }}
-{{- range $key, $value := . }}
-{{- if and (kindIs "string" $value) (regexMatch "^[0-9]+$" $value) }}
-{{- $_ := set $map $key (float64 $value | int64) }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -162,51 +155,4 @@ and for a directory in the store.
 {{- $seconds = addf $seconds (mulf $amount (get $units $unit)) }}
 {{- end }}
 {{- ceil $seconds | int64 }}
-{{- end }}
-
-{{/* Merges a list of maps; later maps take precedence. Sprig's merge would treat an empty string as missing. */}}
-{{- define "etcd-upkeep.mergeMaps" -}}
-{{- $all := dict }}
-{{- range . }}
-{{- range $key, $value := . }}{{ $_ := set $all $key $value }}{{ end }}
-{{- end }}
-{{- toYaml $all }}
-{{- end }}
-
-{{/*
-Fails with the message if two items have the same value in a field, because Kubernetes would refuse or merge the duplicates.
-Arguments: items, field, message.
-*/}}
-{{- define "etcd-upkeep.checkUnique" -}}
-{{- $seen := list }}
-{{- range .items }}
-{{- $value := index . $.field }}
-{{- if has $value $seen }}{{ fail (printf "\n\n%s" (printf $.message $value)) }}{{ end }}
-{{- $seen = append $seen $value }}
-{{- end }}
-{{- end }}
-
-{{/*
-Renders each string in a value as its own template. Rendering the value's YAML would break templates: YAML folds long lines, and
-doubles quotes. Returns JSON with the result under `value`, because Helm only parses JSON maps and lists.
-Arguments: root, value.
-*/}}
-{{- define "etcd-upkeep.renderStrings" -}}
-{{- $value := .value }}
-{{- if kindIs "string" $value }}
-{{- $value = tpl $value .root }}
-{{- else if kindIs "map" $value }}
-{{- $map := dict }}
-{{- range $key, $item := $value }}
-{{- $_ := set $map (tpl $key $.root) (include "etcd-upkeep.renderStrings" (dict "root" $.root "value" $item) | fromJson).value }}
-{{- end }}
-{{- $value = $map }}
-{{- else if kindIs "slice" $value }}
-{{- $items := list }}
-{{- range $value }}
-{{- $items = append $items (include "etcd-upkeep.renderStrings" (dict "root" $.root "value" .) | fromJson).value }}
-{{- end }}
-{{- $value = $items }}
-{{- end }}
-{{- dict "value" $value | toJson }}
 {{- end }}

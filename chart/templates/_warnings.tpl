@@ -32,21 +32,6 @@ If you intend that, remove backup.store. Otherwise, existing backups stay where 
 {{- end }}
 {{- end }}
 
-{{/*
-Warns of each toleration that matches the NoSchedule taint of an unreachable node, which has no value. The node's NoExecute
-taint does not keep a pod away, because Kubernetes adds a toleration for that one.
-*/}}
-{{- define "etcd-upkeep.deadNodeWarnings" }}
-{{- range .Values.tolerations }}
-{{- if and (has (default "" .key) (list "" "node.kubernetes.io/unreachable")) (not .value) (has (default "" .effect) (list "" "NoSchedule")) }}
-
-WARNING: The toleration {{ toJson . }} lets Kubernetes schedule a run on a node that is down.
-That run takes no backup, and later runs can go to the same node. Replace the toleration with one for each taint of your healthy nodes. For example, on kubeadm:
-  --set-json 'tolerations=[{"key":"node-role.kubernetes.io/control-plane","operator":"Exists"}]'
-{{- end }}
-{{- end }}
-{{- end }}
-
 {{/* One line for each value that has no effect without another one. */}}
 {{- define "etcd-upkeep.ineffectiveValueWarnings" }}
 {{- $lines := list }}
@@ -74,9 +59,9 @@ That run takes no backup, and later runs can go to the same node. Replace the to
 {{- end }}
 {{- if .Values.guard.expendable }}
 {{- /* Kubernetes can still start the guard's Jobs if another etcd is full, such as one for Events on another port. kOps uses 4001. */}}
-{{- $endpoints := dig "ETCDCTL_ENDPOINTS" (join "," .Values.etcd.endpoints) $extraEnv }}
+{{- $endpoints := .Derived.endpoints }}
 {{- $isOwnEtcd := and .Derived.usesNodeEtcd (regexMatch ":(2379|4001)\\b" $endpoints) }}
-{{- $stays := and .Derived.hasGuard (include "etcd-upkeep.staySeconds" . | int64) }}
+{{- $stays := and .Derived.hasGuard (include "etcd-upkeep.staySeconds" (dict "root" . "volumes" .Derived.volumes.shared) | int64) }}
 {{- if and $isOwnEtcd (not $stays) (not .Values.guard.staticPod.enabled) }}
 {{- $lines = append $lines "On this cluster's own etcd, guard.expendable has no effect, because no Job can start while etcd is full, and with these values no check stays. Set guard.staticPod.enabled to true." }}
 {{- end }}

@@ -15,5 +15,14 @@ spec:
       {{- include "etcd-upkeep.metadata" (dict "root" . "component" "backup" "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}
     spec:
       {{- include "etcd-upkeep.jobTtl" . }}
-      {{- include "etcd-upkeep.jobSpec" (dict "root" . "component" "backup") | nindent 6 }}
+      {{- /* It has no LOCK_WAIT or MEMBER_WAIT: a backup waits only briefly, because the next one comes soon. */}}
+      {{- $heartbeat := dict "BACKUP_HEARTBEAT_URL" (dict "secret" .Values.backup.heartbeat.existingSecret "key" .Values.backup.heartbeat.secretKey) }}
+      {{- $pod := include "etcd-upkeep.etcdPod" (dict
+        "root" .
+        "args" (list "backup")
+        "env" (include "etcd-upkeep.etcdEnv" (dict "root" . "variables" .Derived.variables.settings "heartbeat" $heartbeat))
+        "volumes" .Derived.volumes.withCopy
+        "priorityClassName" (include "etcd-upkeep.choosePriorityClass" (dict "root" . "schedule" .Values.backup.schedule))
+      ) }}
+      {{- include "etcd-upkeep.jobSpec" (dict "root" . "component" "backup" "deadline" .Derived.deadlines.backup "pod" $pod) | nindent 6 }}
 {{- end }}

@@ -23,5 +23,40 @@ spec:
         metadata:
           {{- include "etcd-upkeep.metadata" (dict "root" . "component" "browse" "labels" .Values.podLabels "annotations" .Values.podAnnotations) | nindent 10 }}
         spec:
-          {{- include "etcd-upkeep.scratchPod" (dict "root" . "component" "browse") | nindent 10 }}
+          {{- $own := include "etcd-upkeep.scratchVolumes" (dict "root" . "hasApiserver" true) | fromYamlArray }}
+          {{- $volumes := concat $own .Derived.volumes.extra }}
+          activeDeadlineSeconds: {{ .Derived.deadlines.browse }}
+          {{- include "etcd-upkeep.scratchPodSpec" (dict "root" . "volumes" $volumes "podName" "browse") | nindent 10 }}
+          initContainers:
+            {{- include "etcd-upkeep.fetchContainer" (dict "root" . "volumes" $volumes) | nindent 12 }}
+            {{- include "etcd-upkeep.etcdContainers" . | nindent 12 }}
+            {{- include "etcd-upkeep.apiserverContainers" . | nindent 12 }}
+          containers:
+            - name: browse
+              {{- include "etcd-upkeep.containerFields" (dict "root" . "resources" .Values.drill.resources) | nindent 14 }}
+              args:
+                - browse
+                - --receipt
+                - /drill/receipt.json
+                - --ttl
+                - {{ .Values.browse.ttl | quote }}
+                - --apiserver-log
+                - /drill/kube-apiserver.log
+                - --apiserver-timeout
+                - {{ .Values.drill.kubernetes.startupTimeout | quote }}
+              env:
+                - name: KUBECONFIG
+                  value: /apiserver/kubeconfig
+                - name: POD_NAME
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: metadata.name
+                - name: POD_NAMESPACE
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: metadata.namespace
+              volumeMounts:
+                - { name: drill, mountPath: /drill, readOnly: true }
+                - { name: apiserver, mountPath: /apiserver, readOnly: true }
+          {{- include "etcd-upkeep.volumes" $volumes | nindent 10 }}
 {{- end }}

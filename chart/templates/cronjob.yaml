@@ -1,3 +1,21 @@
+{{- /* The variables of a run. helm test and the node script have them too. */}}
+{{- define "etcd-upkeep.runEnv" -}}
+{{- $own := dict "LOCK_WAIT" .Values.lockWait "MEMBER_WAIT" "2m" "ACTIVE_DEADLINE_SECONDS" .Derived.deadlines.chosen }}
+{{- $heartbeat := dict "HEARTBEAT_URL" (dict "secret" .Values.heartbeat.existingSecret "key" .Values.heartbeat.secretKey) }}
+{{- include "etcd-upkeep.etcdEnv" (dict "root" . "variables" (mergeOverwrite $own .Derived.variables.settings) "heartbeat" $heartbeat) }}
+{{- end }}
+
+{{- /* The Job of a run. The first Job is the same. */}}
+{{- define "etcd-upkeep.runJob" -}}
+{{- $pod := include "etcd-upkeep.etcdPod" (dict
+  "root" .
+  "env" (include "etcd-upkeep.runEnv" .)
+  "volumes" .Derived.volumes.withCopy
+  "priorityClassName" (include "etcd-upkeep.choosePriorityClass" (dict "root" . "schedule" .Derived.schedules.run))
+) }}
+{{- include "etcd-upkeep.jobSpec" (dict "root" . "deadline" .Derived.deadlines.run "pod" $pod) }}
+{{- end }}
+
 {{- include "etcd-upkeep.normalizeValues" . }}
 {{- include "etcd-upkeep.checkDroppedValues" . }}
 {{- $annotations := deepCopy .Values.cronJobAnnotations }}
@@ -14,4 +32,4 @@ spec:
       {{- include "etcd-upkeep.metadata" (dict "root" . "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}
     spec:
       {{- include "etcd-upkeep.jobTtl" . }}
-      {{- include "etcd-upkeep.jobSpec" (dict "root" . "component" "") | nindent 6 }}
+      {{- include "etcd-upkeep.runJob" . | nindent 6 }}

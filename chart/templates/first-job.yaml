@@ -1,3 +1,12 @@
+{{- /*
+A Job cannot change its pod, so a changed Job gets a new name. Otherwise the API server would refuse it, because Argo CD treats every
+sync as an installation.
+*/}}
+{{- define "etcd-upkeep.firstJobName" -}}
+{{- $hash := include "etcd-upkeep.runJob" . | sha256sum | trunc 8 }}
+{{- include "etcd-upkeep.objectName" (dict "root" . "suffix" (printf "-first-%s" $hash) "maxLength" 63) }}
+{{- end }}
+
 {{- include "etcd-upkeep.normalizeValues" . }}
 {{- if .Derived.hasFirstJob }}
 {{- /*
@@ -12,5 +21,5 @@ kind: Job
 metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "name" (include "etcd-upkeep.firstJobName" .) "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 2 }}
 spec:
-  {{- include "etcd-upkeep.jobSpec" (dict "root" . "component" "") | nindent 2 }}
+  {{- include "etcd-upkeep.runJob" . | nindent 2 }}
 {{- end }}

@@ -1,9 +1,87 @@
+{{- /*
+The guard as a static pod, which kubelet starts without the API server. Such a pod cannot use a Secret, ConfigMap, PVC or service
+account. Its certificates are therefore files on the node, and its backups go to a node directory or a bucket. Settings
+from Secrets and ConfigMaps are in its own directory on the node.
+Arguments: root, directory, variables (those that it reads from a file).
+*/}}
+{{- define "etcd-upkeep.staticPod" -}}
+{{- with .root }}
+{{- $tls := dict "enabled" .Values.etcd.tls.enabled "hostPath" .Values.etcd.tls.hostPath "ca" dict }}
+{{- $hasClientCertificate := all $tls.enabled $tls.hostPath.cert }}
+{{- $hostPath := ternary (.Values.backup.hostPath | default "/var/backups/etcd-upkeep") "" .Derived.storesInDirectory }}
+{{- $volumes := print
+  (include "etcd-upkeep.certificateVolumes" $tls)
+  (include "etcd-upkeep.nodeVolumes" .)
+  (include "etcd-upkeep.storeVolumes" (dict "root" . "kind" (ternary "hostPath" "none" .Derived.storesInDirectory) "hostPath" $hostPath))
+  | fromYamlArray
+}}
+{{- $env := include "etcd-upkeep.guardEnv" (dict "root" . "overrides" (dict
+  "ETCDCTL_CACERT" (ternary "/pki/ca.crt" "" $tls.enabled)
+  "ETCDCTL_CERT" (ternary "/pki/client.crt" "" $hasClientCertificate)
+  "ETCDCTL_KEY" (ternary "/pki/client.key" "" $hasClientCertificate)
+  "NODE_BACKUP_DIR" (include "etcd-upkeep.locateStoreOnNode" (dict "root" . "hostPath" $hostPath))
+  "ETCD_UPKEEP_NODE_SUBPATHS" ""
+  "ACTIVE_DEADLINE_SECONDS" ""
+)) | fromYamlArray }}
+{{- /* A rescue needs its bucket. It must not depend on the cluster's DNS only for the sake of metrics or notifications. */}}
+{{- $essential := list }}
+{{- $isBucket := regexMatch "^(s3|gs|azblob)://" .Values.backup.store }}
+{{- range $env }}
+{{- if not (and $isBucket (regexMatch "^(METRICS|HEARTBEAT|NOTIFY)_" .name)) }}{{ $essential = append $essential . }}{{ end }}
+{{- end }}
+{{- $mounted := $volumes }}
+{{- with $.variables }}
+{{- $mounted = append $mounted (dict "name" "settings" "mount" (dict "mountPath" $.directory "readOnly" true) "hostPath" (dict "path" $.directory "type" "Directory")) }}
+{{- range . }}{{ $env = without $env . }}{{ end }}
+{{- end -}}
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ .Derived.names.guard | quote }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "etcd-upkeep.selectorLabels" . | nindent 4 }}
+    app.kubernetes.io/component: guard
+  annotations:
+    # place.sh writes the time here, so that the pod restarts and reads its settings.
+    etcd-upkeep/placed: never
+spec:
+  restartPolicy: Always
+  terminationGracePeriodSeconds: {{ int64 .Values.terminationGracePeriodSeconds }}
+  hostNetwork: true
+  {{- if and (not .Values.dnsPolicy) (include "etcd-upkeep.needsClusterDns" (dict "root" . "env" $essential)) }}
+  dnsPolicy: ClusterFirstWithHostNet
+  {{- end }}
+  {{- include "etcd-upkeep.podSettings" (dict "root" . "volumes" $volumes) | nindent 2 }}
+  {{- with .Values.priorityClassName }}
+  priorityClassName: {{ . | quote }}
+  {{- end }}
+  containers:
+    - name: etcd-upkeep
+      {{- include "etcd-upkeep.containerFields" (dict "root" . "resources" .Values.resources) | nindent 6 }}
+      {{- if $.variables }}
+      # The image's entrypoint, with the variables from a file.
+      command: [node, --disable-sigusr1, {{ printf "--env-file=%s/env" $.directory | quote }}, lib/main.js]
+      {{- end }}
+      args: [guard, --every, {{ .Values.guard.staticPod.every | quote }}]
+      env:
+        {{- toYaml $env | nindent 8 }}
+      {{- include "etcd-upkeep.volumeMounts" $mounted | nindent 6 }}
+  {{- /* place.sh copies the files for a bucket from their Secrets and ConfigMaps. */}}
+  volumes:
+    {{- range $mounted }}
+    - name: {{ .name }}
+      hostPath:
+        {{- .hostPath | default (dict "path" (printf "%s/%s" $.directory .name) "type" "Directory") | toYaml | nindent 8 }}
+    {{- else }} []
+    {{- end }}
+{{- end }}
+{{- end }}
+
 {{- include "etcd-upkeep.normalizeValues" . }}
 {{- if or .Values.guard.staticPod.enabled .Values.nodeScript.enabled }}
 {{- $name := .Derived.names.guard }}
 {{- $directory := printf "/etc/%s" $name }}
-{{- $pod := include "etcd-upkeep.runPod" (dict "root" . "component" "") | fromYaml }}
-{{- $container := first $pod.containers }}
 {{- /*
 place.sh copies variables to the node if they are from Secrets, ConfigMaps or extraEnv, which can contain a password. The other
 literals are in settings.json. The guard has no variables of the second store.
@@ -11,7 +89,7 @@ literals are in settings.json. The guard has no variables of the second store.
 {{- $env := dict }}
 {{- $variables := list }}
 {{- $guardVariables := list }}
-{{- range $container.env }}
+{{- range include "etcd-upkeep.runEnv" . | fromYamlArray }}
 {{- $from := .valueFrom | default dict }}
 {{- if or $from.secretKeyRef $from.configMapKeyRef (and (not $from) (hasKey $.Derived.extraEnv .name)) }}
 {{- $variables = append $variables . }}
@@ -22,7 +100,7 @@ literals are in settings.json. The guard has no variables of the second store.
 {{- /* place.sh also copies the files from Secrets and ConfigMaps. `mounts` maps the pod's paths to the node's. */}}
 {{- $sources := dict }}
 {{- $files := list }}
-{{- range $volume := $pod.volumes }}
+{{- range $volume := .Derived.volumes.withCopy }}
 {{- if .hostPath }}{{ $_ := set $sources .name .hostPath.path }}{{ end }}
 {{- range (.secret | default .configMap | default dict).items }}
 {{- $_ := set $sources $volume.name (printf "/etc/etcd-upkeep-node/%s" $volume.name) }}
@@ -30,9 +108,10 @@ literals are in settings.json. The guard has no variables of the second store.
 {{- end }}
 {{- end }}
 {{- $mounts := dict }}
-{{- range $container.volumeMounts }}
-{{- if and (hasKey $sources .name) (not .subPathExpr) }}
-{{- $_ := set $mounts .mountPath (printf "%s/%s" (get $sources .name) (.subPath | default "") | clean) }}
+{{- range .Derived.volumes.withCopy }}
+{{- $source := and .mount (get $sources (.name | default .mount.name)) }}
+{{- if and $source (not .mount.subPathExpr) }}
+{{- $_ := set $mounts .mount.mountPath (printf "%s/%s" $source (.mount.subPath | default "") | clean) }}
 {{- end }}
 {{- end }}
 apiVersion: v1
@@ -71,7 +150,7 @@ data:
     {{- $files = dict "directory" "." "name" . "key" . "secret" "" "configMap" $name | append $files }}
     {{- end }}
     {{- include "etcd-upkeep.writeNodeDirectory" (dict "root" . "path" "/etc/etcd-upkeep-node" "variables" $variables "files" $files) | nindent 4 }}
-    echo {{ include "etcd-upkeep.image" . | squote }} >"$folder/image"
+    echo {{ .Derived.image | squote }} >"$folder/image"
     echo {{ .Release.Namespace }} >"$folder/namespace"
     sh "$folder/node-script.sh" --install
 {{- end }}

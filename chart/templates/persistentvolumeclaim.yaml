@@ -1,6 +1,6 @@
 {{- include "etcd-upkeep.normalizeValues" . }}
 {{- $persistence := .Values.backup.persistence }}
-{{- if and (eq (include "etcd-upkeep.storeVolumeKind" .) "claim") (not $persistence.existingClaim) }}
+{{- if and (eq .Derived.storeVolume "claim") (not $persistence.existingClaim) }}
 {{- $name := include "etcd-upkeep.claimName" . }}
 {{- /*
 A PVC cannot shrink, or change its access modes or its class. The API server would refuse that in the middle of an upgrade, so it

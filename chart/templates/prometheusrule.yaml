@@ -13,14 +13,9 @@
 {{- $alert := index $values.alerts .alert }}
 {{- if $alert.enabled }}
 {{- /* Per-alert values override the labels for all alerts. */}}
-{{- $labels := dict }}
-{{- range list $values.additionalRuleLabels $rule.labels (pick $alert "severity") $alert.labels }}
-{{- range $name, $value := . }}{{ $_ := set $labels $name $value }}{{ end }}
-{{- end }}
-{{- $_ := set $rule "labels" $labels }}
-{{- $_ := set $rule.annotations "runbook_url" (printf "%s#%s" $values.runbookUrl (lower .alert)) }}
-{{- range $name, $value := $alert.annotations }}{{ $_ := set $rule.annotations $name $value }}{{ end }}
-{{- with $alert.for }}{{ $_ := set $rule "for" . }}{{ end }}
+{{- $_ := mergeOverwrite dict $values.additionalRuleLabels ($rule.labels | default dict) (pick $alert "severity") $alert.labels | set $rule "labels" }}
+{{- $_ := mergeOverwrite $rule.annotations (dict "runbook_url" (printf "%s#%s" $values.runbookUrl (lower .alert))) $alert.annotations }}
+{{- with $rule.for | default $alert.for }}{{ $_ := set $rule "for" . }}{{ end }}
 {{- $rules = append $rules . }}
 {{- end }}
 {{- end }}

@@ -11,4 +11,10 @@ metadata:
   {{- include "etcd-upkeep.metadata" (dict "root" . "component" "test" "name" $name "labels" .Values.podLabels "annotations" (merge $hook .Values.podAnnotations)) | nindent 2 }}
 spec:
   activeDeadlineSeconds: 600
-  {{- include "etcd-upkeep.runPod" (dict "root" . "component" "test") | nindent 2 }}
+  {{- include "etcd-upkeep.etcdPod" (dict
+    "root" .
+    "args" (list "check")
+    "env" (include "etcd-upkeep.runEnv" .)
+    "volumes" .Derived.volumes.withCopy
+    "priorityClassName" .Values.priorityClassName
+  ) | nindent 2 }}

@@ -42,7 +42,6 @@ const REFUSED: [values: object, ...names: string[]][] = [
   [{ backup: { hostPath: '' }, ...mount('certs', '/etc/ssl') }, '/backups', 'backup.hostPath'],
   [{ backup: { copy: { store: 'file:///copies' } } }, '/copies', 'backup.copy.store'],
   [{ backup: { files: ['/etc/kubernetes/pki'] } }, 'backup.files', 'backup.ageRecipients'],
-  [{ backup: { ageRecipients: [`age1${'q'.repeat(58)}`, `age1pq1${'q'.repeat(1952)}`] } }, '-pq=false'],
   [{ heartbeat, backup: { schedule: '@hourly', heartbeat } }, 'backup.heartbeat.secretKey'],
   [{ backup: { timeout: '23h61m' } }, 'backup.timeout', '24h'],
   [{ compaction: { retention: '3651d' } }, 'compaction.retention', '3650d'],

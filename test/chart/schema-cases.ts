@@ -8,6 +8,7 @@ const HTTPS = 'https://10.0.0.1:2379';
 
 /** Mistakes that are not sent to kube-apiserver. For many, helm could also report something untrue or unrelated. */
 export const INVALID: Mistake[] = [
+  [{ backup: { ageRecipients: [KEY, `age1pq1${'q'.repeat(1952)}`] } }, '/backup/ageRecipients'],
   [{ etcd: { endpoints: [HTTP] } }, '/etcd/tls/enabled'],
   [{ etcd: { endpoints: [HTTP, 'http://b:1'], tls: { enabled: true } } }, '/etcd/tls/enabled'],
   [{ etcd: { endpoints: [HTTPS, HTTP] } }, '/etcd/endpoints'],
