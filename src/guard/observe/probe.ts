@@ -10,9 +10,7 @@ import {
   accessDeniedError,
   AUTH_DISABLED_WARNING,
   EtcdError,
-  type EndpointError,
   ignoreEtcdError,
-  noEndpointError,
   toEtcdError,
 } from '../../etcd/errors.ts';
 import { detectKine, kineError } from '../../etcd/kine.ts';
@@ -31,8 +29,6 @@ export interface ClusterProbe {
   /** The value of the lock's key, if a run holds it. */
   lock: string | undefined;
   clusterId: string;
-  /** Whether a member of another cluster responded at one of the addresses. */
-  sawOtherCluster: boolean;
   /** The first endpoint that responds. */
   endpoint: string;
   /** Warnings about the settings and an unfinished restore, which a run finds by itself. */
@@ -55,8 +51,8 @@ const RANGE = '/etcdserverpb.KV/Range';
 const CONCURRENCY = 8;
 
 /**
- * Probes the cluster that a run would work on. If no endpoint responds, or another cluster does, it finds the members once with a
- * run's client. That client follows a restore, reads the addresses in the data directory, and waits for a late network.
+ * Probes the cluster that a run would work on. If no endpoint responds, or another cluster does, a run's client takes over.
+ * That client follows a restore, reads the addresses in the data directory, and waits for a late network.
  *
  * @param quotaBytes QUOTA_BYTES: if it is set, no member's quota is read
  * @throws Failure `unreachable` if no endpoint responds, `configuration` if etcd refuses access or is kine, `refused` if etcd
@@ -67,26 +63,26 @@ export async function probeCluster(
   quotaBytes: number | undefined,
   signal: AbortSignal,
 ): Promise<ClusterProbe> {
-  let probe = await probeMembers(settings, quotaBytes, signal);
-  if (!Array.isArray(probe) && !probe.sawOtherCluster) return probe;
+  const light = await probeMembers(settings, quotaBytes, signal);
+  const probe = light && !light.sawOtherCluster ? light : await probeInstead(light, settings, signal);
+  const [unsupported] = probe.members.flatMap(
+    ({ status }) => (status && explainUnsupportedVersion(status.version)) ?? [],
+  );
+  if (unsupported === undefined) return probe;
+  throw new Failure('refused', 'etcd-version-unsafe', `the guard cannot watch this cluster: ${unsupported}`);
+}
 
-  // etcd rejects a client certificate after the TLS handshake. A probe writes at once, so it can see only the broken connection.
-  const isUnexplained =
-    Array.isArray(probe) &&
-    noEndpointError(probe).errorCode === 'etcd-unreachable' &&
-    probe.some(({ error }) => error.code !== 'timeout');
-  const { discover } = await import('../../etcd/cluster/discover.ts');
-  using client = await discover(settings, signal).catch((error: unknown) => {
-    if (isUnexplained || !(error instanceof Failure)) throw error;
-    return undefined;
+async function probeInstead(
+  light: ClusterProbe | undefined,
+  settings: EtcdSettings,
+  signal: AbortSignal,
+): Promise<ClusterProbe> {
+  const { probeWithClient } = await import('./client-probe.ts');
+  return probeWithClient(settings, signal).catch((error: unknown) => {
+    // If the endpoints lead to unrelated clusters, the first one counts.
+    if (light === undefined || !(error instanceof Failure)) throw error;
+    return light;
   });
-  const unjoined = client?.warnings.filter(({ code }) => code === 'restore-not-joined') ?? [];
-  if (client && (unjoined.length > 0 || client.isIndirect)) {
-    const endpoints = [...client.connections.values()].map(({ endpoint }) => endpoint);
-    probe = await probeMembers({ ...settings, endpoints }, quotaBytes, signal);
-  } else if (isUnexplained) probe = await probeMembers(settings, quotaBytes, signal);
-  if (Array.isArray(probe)) throw noEndpointError(probe);
-  return { ...probe, warnings: [...probe.warnings, ...unjoined] };
 }
 
 /**
@@ -94,15 +90,15 @@ export async function probeCluster(
  * member and three more; earlier versions report their quota only in their metrics.
  *
  * It uses no gRPC library, and compares no member lists: a run that follows inspects the cluster itself.
- * @returns the error of each endpoint if none responds
+ * @returns undefined if no endpoint responds
  */
 async function probeMembers(
   settings: EtcdSettings,
   quotaBytes: number | undefined,
   signal: AbortSignal,
-): Promise<ClusterProbe | EndpointError[]> {
+): Promise<(ClusterProbe & { sawOtherCluster: boolean }) | undefined> {
   const response = await probeFirstEndpoint(settings, quotaBytes, signal);
-  if (Array.isArray(response)) return response;
+  if (response === undefined) return undefined;
   const { first, list, ...seen } = response;
   const probes = new Map([[first.status.memberId, first]]);
   const isMissing = ({ id }: ListedMember): boolean => !probes.has(id);
@@ -138,15 +134,6 @@ async function probeMembers(
     probeMissing,
     () => list.some(isMissing) && [...results.values()].some(isUnanswered),
   );
-  const [unsupported] = [...probes.values()].flatMap(
-    ({ status }) => explainUnsupportedVersion(status.version) ?? [],
-  );
-  if (unsupported !== undefined)
-    throw new Failure(
-      'refused',
-      'etcd-version-unsafe',
-      `the guard cannot watch this cluster: ${unsupported}`,
-    );
   return {
     members: list.map((member) => withStatus(member, probes.get(member.id)?.status)),
     quotas: Object.fromEntries([...probes].map(([id, { quota }]) => [id, quota])),
@@ -189,8 +176,7 @@ async function probeFirstEndpoint(
   settings: EtcdSettings,
   quotaBytes: number | undefined,
   signal: AbortSignal,
-): Promise<FirstProbe | EndpointError[]> {
-  const failed: EndpointError[] = [];
+): Promise<FirstProbe | undefined> {
   let kine: string | undefined;
   const fallbacks = settings.endpoints.flatMap((one) => findIpv6Fallback(one, settings.endpoints) ?? []);
   for (const endpoint of [...settings.endpoints, ...fallbacks]) {
@@ -210,11 +196,10 @@ async function probeFirstEndpoint(
       const reason = await detectKine({ endpoint, settings, signal }, toEtcdError(error));
       if (reason.code === 'kine') kine ??= endpoint;
       if (reason.code === 'access') throw accessDeniedError(endpoint, reason);
-      if (!fallbacks.includes(endpoint)) failed.push({ endpoint, error: reason });
     }
   }
   if (kine !== undefined) throw kineError(kine);
-  return failed;
+  return undefined;
 }
 
 /** If etcd refuses the read, it lists none. */

@@ -1,0 +1,27 @@
+import type { EtcdSettings } from '../../etcd/client/connection.ts';
+import { readLocalRange } from '../../etcd/client/keys.ts';
+import { discover } from '../../etcd/cluster/discover.ts';
+import { inspect } from '../../etcd/cluster/inspect.ts';
+import { tryEachVoter } from '../../etcd/cluster/members.ts';
+import { LOCK_KEY } from '../../util/etcd-keys.ts';
+import type { ClusterProbe } from './probe.ts';
+
+/** Probes with a run's client, which costs more than the guard's own. @throws Failure `unreachable`, `configuration`; EtcdError */
+export async function probeWithClient(settings: EtcdSettings, signal: AbortSignal): Promise<ClusterProbe> {
+  using client = await discover(settings, signal);
+  const cluster = await inspect(client, { consistencyCheck: false, dataDir: undefined });
+  const { members, quotas, alarms, warnings } = cluster;
+  return await tryEachVoter(client, undefined, async (connection) => {
+    const [lock] = (await readLocalRange(connection, { key: Buffer.from(LOCK_KEY) })).kvs;
+    const { endpoint } = connection;
+    return {
+      members,
+      quotas,
+      alarms,
+      warnings,
+      clusterId: client.id,
+      endpoint,
+      lock: lock?.value.toString(),
+    };
+  });
+}
