@@ -1,4 +1,4 @@
-import type { IWatchResponse } from 'etcd3';
+import type { IEvent, IKeyValue, IWatchCreateRequest, IWatchResponse } from 'etcd3';
 import type { Connection } from './client/connection.ts';
 import { FIRST_KEY } from './client/keys.ts';
 import { requestOnStream } from './client/responses.ts';
@@ -32,24 +32,44 @@ export async function sampleWrites(
 ): Promise<WriteSample> {
   const revisions = new Set<string>();
   const byKey = new Map<string, RewrittenKey>();
-  let received = 0;
+  const start = Math.max(compactRevision, revision - PAST_REVISIONS, 0) + 1;
+  await watchBriefly(connection, { start_revision: String(start) }, ({ type, kv }) => {
+    revisions.add(kv.mod_revision);
+    if (type !== 'Put' || kv.version === '1') return;
+    const key = kv.key.toString();
+    const known = byKey.get(key) ?? { writes: 0, bytes: 0 };
+    byKey.set(key, { key, writes: known.writes + 1, bytes: known.bytes + getBytes(kv) });
+  });
+  return { revisions: revisions.size, rewritten: [...byKey.values()].toSorted((a, b) => b.bytes - a.bytes) };
+}
 
+/** The bytes that the next writes overwrite or delete, over the bytes that they write: 0 for new keys, and 1 if the live data keeps its size. */
+export async function measureReplacedShare(connection: Connection): Promise<number> {
+  let [written, replaced] = [0, 0];
+  await watchBriefly(connection, { prev_kv: true }, ({ kv, prev_kv }) => {
+    written += getBytes(kv);
+    replaced += prev_kv ? getBytes(prev_kv) : 0;
+  });
+  return replaced / Math.max(1, written);
+}
+
+const getBytes = ({ key, value }: IKeyValue): number => key.length + value.length;
+
+async function watchBriefly(
+  connection: Connection,
+  settings: Pick<IWatchCreateRequest, 'start_revision' | 'prev_kv'>,
+  onEvent: (event: IEvent) => void,
+): Promise<void> {
+  let received = 0;
   function add({ events, canceled }: IWatchResponse): true | undefined {
-    for (const { type, kv } of events) {
-      const bytes = kv.key.length + kv.value.length;
-      received += bytes;
-      revisions.add(kv.mod_revision);
-      if (type !== 'Put' || kv.version === '1') continue;
-      const key = kv.key.toString();
-      const known = byKey.get(key) ?? { writes: 0, bytes: 0 };
-      byKey.set(key, { key, writes: known.writes + 1, bytes: known.bytes + bytes });
+    for (const event of events) {
+      received += getBytes(event.kv);
+      onEvent(event);
     }
     return canceled || received >= MAX_BYTES || undefined;
   }
 
-  const start = Math.max(compactRevision, revision - PAST_REVISIONS, 0) + 1;
-  const range = { key: FIRST_KEY, range_end: FIRST_KEY, start_revision: String(start) };
-  const request = { create_request: { ...range, fragment: true } };
+  const request = { create_request: { key: FIRST_KEY, range_end: FIRST_KEY, fragment: true, ...settings } };
   // The timeout is the usual end of the watch.
   await connection
     .call(
@@ -60,5 +80,4 @@ export async function sampleWrites(
       WATCH_MS,
     )
     .catch(ignoreEtcdError);
-  return { revisions: revisions.size, rewritten: [...byKey.values()].toSorted((a, b) => b.bytes - a.bytes) };
 }

@@ -4,18 +4,21 @@ import { type Diagnostic, EXIT, withCode } from '../errors.ts';
 import { isAtNoSpace } from '../etcd/alarms.ts';
 import type { RoleLock } from '../etcd/lock/role-lock.ts';
 import type { Logger } from '../log.ts';
-import type { FullestMember } from '../run/plan/quota.ts';
+import { allowsShortening } from '../run/plan/compact.ts';
+import { findFullestMember, formatQuotaUsage, type FullestMember } from '../run/plan/quota.ts';
 import type { Report } from '../run/report.ts';
 import { toResourcePath } from '../util/etcd-keys.ts';
-import { findGrownUsage, findRecentOutage, mayAssess, mayRunAtNoSpace } from './decide/next.ts';
-import type { GuardState } from './decide/state.ts';
+import { formatDuration } from '../util/format.ts';
 import {
-  computeInUse,
-  computeUsage,
-  decideOnProbe,
-  type ProbeDecision,
-  toRescueConfig,
-} from './decide/rescue.ts';
+  computeLead,
+  findGrownUsage,
+  findRecentOutage,
+  isAboutToFill,
+  mayAssess,
+  mayRunUrgently,
+} from './decide/next.ts';
+import type { GuardState } from './decide/state.ts';
+import { decideOnProbe, type ProbeDecision, toLoopConfig, toRescueConfig, toSizes } from './decide/rescue.ts';
 import {
   createNotice,
   type RescueStart,
@@ -35,11 +38,17 @@ interface CheckOptions {
   log: Logger;
   /** What the earlier checks of this process have found. */
   state: GuardState;
+  everyMs: number;
   /** `NAMESPACE/NAME` of this check's Kubernetes Job. */
   job: string | undefined;
   logFinding: LogFinding;
   /** Logs a warning about the settings or the cluster. */
   logWarning: (warning: Diagnostic) => void;
+}
+
+interface Probed extends CheckOptions {
+  probe: ClusterProbe;
+  facts: ProbeFacts;
 }
 
 const QUIET: CheckResult = { kind: 'quiet', exitCode: EXIT.ok };
@@ -65,19 +74,18 @@ export async function checkAndAct(given: Ready, options: CheckOptions): Promise<
   const warnings = [...config.warnings, ...(warning === undefined ? [] : [warning])];
   const configuration = { ...given, config: toRescueConfig({ ...config, warnings }) };
   const decision = decideOnProbe(probe, config);
-  const usage = computeUsage(probe, config);
+  const sizes = toSizes(probe, config, at);
   const facts: ProbeFacts = {
+    ...sizes,
     clusterId: probe.clusterId,
-    at,
     revision: Math.max(...probe.members.map(({ status }) => status?.revision ?? 0)),
-    usage,
-    inUse: computeInUse(probe, config),
+    quotaBytes: findFullestMember(probe, config)?.quotaBytes ?? 0,
     isAtNoSpace: isAtNoSpace(probe),
-    isNearlyFull: isAtNoSpace(probe) || (!!usage && usage >= config.guard.quotaUsage),
+    isNearlyFull: isAtNoSpace(probe) || (!!sizes.usage && sizes.usage >= config.guard.quotaUsage),
     isBusy: decision.kind === 'busy',
     blocksJobs: await blocksJobs(config, probe, options),
   };
-  return { ...(await act(decision, configuration, options)), probe: facts };
+  return { ...(await act(decision, configuration, { ...options, probe, facts })), probe: facts };
 }
 
 /** Without their leaders, no Job starts. Each renews a Lease of this name every two seconds, unless it needs no election. */
@@ -117,11 +125,7 @@ async function checkExpendable(
   );
 }
 
-async function act(
-  decision: ProbeDecision,
-  configuration: Ready,
-  options: CheckOptions,
-): Promise<CheckResult> {
+async function act(decision: ProbeDecision, configuration: Ready, options: Probed): Promise<CheckResult> {
   const { logFinding } = options;
   switch (decision.kind) {
     case 'busy':
@@ -146,26 +150,54 @@ async function act(
     case 'full':
       return actAtNoSpace(decision.reason, configuration, options);
     case 'assess':
-      return mayAssess(options.state, decision.fullest.usage, configuration.config, performance.now())
-        ? actNearQuota(decision.fullest, configuration, options)
-        : QUIET;
+      return (
+        (await stopWriteLoop(decision.fullest, configuration, options)) ??
+        actNearQuota(decision.fullest, configuration, options)
+      );
   }
+}
+
+/** Removes now what a rescue would remove at NOSPACE. @returns undefined unless history is about to fill etcd */
+async function stopWriteLoop(
+  fullest: FullestMember,
+  configuration: Ready,
+  options: Probed,
+): Promise<CheckResult | undefined> {
+  const { state, probe, facts, everyMs, context } = options;
+  const config = toLoopConfig(configuration.config, probe);
+  if (!isAboutToFill(state, facts, everyMs) || !allowsShortening(config)) return undefined;
+  const leadMs = computeLead(state, facts, everyMs);
+  const { confirmWriteLoop } = await import('./observe/write-loop.ts');
+  if (!(await confirmWriteLoop(config, leadMs, context.signal))) return undefined;
+  const reason = `${formatQuotaUsage(fullest)}, and history would fill it within ${formatDuration(leadMs / 1000)}`;
+  return toOutcome('run', await rescue({ ...configuration, config }, options, reason), config, fullest);
 }
 
 async function actNearQuota(
   fullest: FullestMember,
   configuration: Ready,
-  options: CheckOptions,
+  options: Probed,
 ): Promise<CheckResult> {
   const { config } = configuration;
-  const { context, log, logFinding } = options;
+  const { state, facts, context, log, logFinding } = options;
+  if (!mayAssess(state, fullest.usage, config, performance.now())) return QUIET;
   const { assessRescue } = await import('./observe/assess.ts');
-  const seen = { fullest, grownUsage: findGrownUsage(options.state, fullest.usage) };
-  const { kind, reason, reassessUsage, ...found } = await assessRescue(config, seen, log, context.signal);
+  const seen = {
+    fullest,
+    grownUsage: findGrownUsage(state, fullest.usage),
+    probes: [state.probe ?? facts, facts],
+    canStopLoop: state.mode !== 'once' && config.compaction.enabled && allowsShortening(config),
+  };
+  const { kind, reason, reassessUsage, backupSpeed, ...found } = await assessRescue(
+    config,
+    seen,
+    log,
+    context.signal,
+  );
   if (kind === 'run' || kind === 'compact') {
-    const defrag = { ...config.defrag, isWithheld: kind === 'compact' };
-    const report = await rescue({ ...configuration, config: { ...config, defrag } }, options, reason);
-    return { ...(await toOutcome('run', report, config, fullest)), reassessUsage };
+    const chosen = { ...config, defrag: { ...config.defrag, withheldFor: found.withheldFor } };
+    const report = await rescue({ ...configuration, config: chosen }, options, reason);
+    return { ...(await toOutcome('run', report, chosen, fullest)), reassessUsage, backupSpeed };
   }
   if (kind === 'quiet') {
     logFinding('info', 'no run is needed', reason);
@@ -178,11 +210,12 @@ async function actNearQuota(
     return {
       kind: 'assessed',
       exitCode: EXIT.ok,
+      backupSpeed,
       ...(hasGrown && { notice: toPauseNotice(reason, config) }),
     };
   }
   const notice = toWarningNotice({ reason, ...found }, fullest, config);
-  return { kind: 'assessed', exitCode: EXIT.ok, reassessUsage, warning: found.warning, notice };
+  return { kind: 'assessed', exitCode: EXIT.ok, reassessUsage, backupSpeed, warning: found.warning, notice };
 }
 
 async function actAtNoSpace(
@@ -192,7 +225,7 @@ async function actAtNoSpace(
 ): Promise<CheckResult> {
   const { config } = configuration;
   const { context, log, logFinding } = options;
-  if (!mayRunAtNoSpace(options.state, performance.now())) return STILL_FULL;
+  if (!mayRunUrgently(options.state, performance.now())) return STILL_FULL;
   if (config.dryRun)
     return toOutcome('run', await rescue(configuration, options, reason), config, { isNewOutage: false });
   const { rescueFullCluster } = await import('./nospace.ts');
@@ -233,5 +266,11 @@ async function toOutcome(
   start: RescueStart,
 ): Promise<CheckResult> {
   if (report.outcome === 'busy') return QUIET;
-  return { kind, exitCode: report.exitCode, notice: await toRescueNotice(report, config, start) };
+  const { exitCode } = report;
+  const isCompaction = config.defrag.withheldFor !== undefined && exitCode === EXIT.ok;
+  return {
+    kind: isCompaction ? 'compaction' : kind,
+    exitCode,
+    notice: await toRescueNotice(report, config, start),
+  };
 }

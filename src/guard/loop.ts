@@ -5,12 +5,9 @@ import { createLog } from '../log.ts';
 import { pause } from '../util/async.ts';
 import { collectGarbage } from '../util/node-workarounds/garbage.ts';
 import { checkAndAct } from './check.ts';
-import { computePause, computeTimeLeft, mustStay } from './decide/next.ts';
+import { computeTimeLeft, findProbeDeadline, getExitCode, mustStay, STAY_EVERY_MS } from './decide/next.ts';
 import { createState, recordCheck, recordError } from './decide/state.ts';
 import { createReporter } from './notify/reporter.ts';
-
-/** The pause of `--stay` without `--every`. */
-const STAY_EVERY_MS = 15_000;
 
 interface GuardArguments {
   everyMs: number | undefined;
@@ -44,7 +41,7 @@ export async function runGuard(args: GuardArguments, given: CommandContext): Pro
     const startedAt = performance.now();
     try {
       if (!configuration.ok) throw configuration.error;
-      const result = await checkAndAct(configuration, { ...reporter, context, log, job, state });
+      const result = await checkAndAct(configuration, { ...reporter, context, log, job, state, everyMs });
       state = recordCheck(state, result, configuration.config.guard.minPauseMs, performance.now());
       await reporter.reportCheck(result, configuration, context);
     } catch (error) {
@@ -58,11 +55,11 @@ export async function runGuard(args: GuardArguments, given: CommandContext): Pro
       state = recordError(state);
     }
     const now = performance.now();
-    if (mode === 'once' || (mode === 'stay' && !mustStay(state, now))) return state.exitCode;
+    if (mode === 'once' || (mode === 'stay' && !mustStay(state, now))) return getExitCode(state);
     if (mode === 'stay' && state.isWatching && !wasWatching)
       log.info({ everyMs }, 'watching until the next check is due');
-    const probedAt = Math.max(startedAt, state.probe?.at ?? 0);
-    const pauseMs = mode === 'loop' ? everyMs : computePause(state, everyMs, now - probedAt);
+    const from = mode === 'loop' ? now : Math.max(startedAt, state.probe?.at ?? 0);
+    const pauseMs = Math.max(0, Math.ceil(Math.min(from + everyMs, findProbeDeadline(state, everyMs)) - now));
     const isLasting = mode === 'loop' || state.isWatching; // the second probe of a quiet etcd stays cheap
     // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
     if (isLasting) collectGarbage();

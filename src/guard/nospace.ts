@@ -236,7 +236,7 @@ function decideRepeat(
   { notableBytes, now }: { notableBytes: number; now: number },
 ): RepeatDecision {
   if (hasWrites || deletedBytes >= notableBytes) return { kind: 'run', attempts: 1, isNewOutage: hasWrites };
-  const ago = `the last run ended ${formatDuration(Math.max(0, now - at))} ago`;
+  const ago = `the last rescue ended ${formatDuration(Math.max(0, now - at))} ago`;
   const deleted =
     deletedBytes === 0 ? 'nothing has changed' : `only ${formatMebibytes(deletedBytes)} was deleted`;
   if (isFinal && onlyLeasedKeys)

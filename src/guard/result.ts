@@ -1,3 +1,4 @@
+import type { Sizes } from './decide/pace.ts';
 import type { WarningFigures } from './notify/metrics.ts';
 import type { Notice } from './notify/notices.ts';
 
@@ -7,25 +8,24 @@ export interface CheckResult {
     | 'unknown-quota' // No member reports its quota.
     | 'assessed' // The store was read, and no run was started.
     | 'still-full' // NOSPACE is active, and a run cannot help.
-    | 'run' // A run was started below the quota.
+    | 'compaction' // A run without a defragmentation has succeeded, so the file keeps its size.
+    | 'run' // Any other run below the quota.
     | 'run-at-nospace';
   exitCode: number;
   /** From this usage, the next assessment must not wait. */
   reassessUsage?: number | undefined;
+  /** Bytes per millisecond, if an assessment has found a backup. */
+  backupSpeed?: number | undefined;
   warning?: WarningFigures | undefined;
   notice?: Notice;
 }
 
 /** What the probe at the start of a check has shown. */
-export interface ProbeFacts {
+export interface ProbeFacts extends Sizes {
   clusterId: string;
-  /** By `performance.now()`. */
-  at: number;
   revision: number;
-  /** The fullest file, as a part of its quota; 0 without a quota, and undefined if that is unknown. */
-  usage: number | undefined;
-  /** The same for the size in use. */
-  inUse: number;
+  /** That of the fullest member; 0 if there is none, or it is unknown. */
+  quotaBytes: number;
   isAtNoSpace: boolean;
   /** Whether NOSPACE is on, or a file has reached GUARD_QUOTA_USAGE. */
   isNearlyFull: boolean;

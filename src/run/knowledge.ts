@@ -1,5 +1,5 @@
 import { findNewestWithSameId } from '../backup/loss/detect.ts';
-import type { BackupFacts } from '../backup/loss/formats.ts';
+import type { BackupFacts, NodeRecord } from '../backup/loss/formats.ts';
 import { readStoreKnowledge, type Wanted } from '../backup/loss/gather.ts';
 import { type Knowledge, listKnownBackups, type StoreKnowledge } from '../backup/loss/knowledge.ts';
 import { readNodeRecords, selectRecords } from '../backup/loss/records.ts';
@@ -26,11 +26,7 @@ export async function gatherKnowledge(
   const { client, cluster, clusterName, config, signal, store } = run;
   const { lossThreshold: threshold, node } = config.backup;
 
-  const ids = [client.id, ...(cluster.lineage?.predecessors ?? [])];
-  const records =
-    node === undefined
-      ? []
-      : selectRecords(await withAbort(readNodeRecords(client), signal), clusterName, ids);
+  const records = await readOwnRecords(run);
   const reported = records.flatMap(({ losses }) => losses);
 
   const copy = second && (await tryReadSecondStore(run, second, { reference: current, losses: reported }));
@@ -63,6 +59,22 @@ export async function gatherKnowledge(
   const { lock } = findNewestWithSameId(listKnownBackups(knowledge), current) ?? {};
   const mayAsk = threshold > 0 && lock !== undefined && cluster.leaderId !== undefined;
   return { ...knowledge, isOtherHistory: mayAsk && (await lacksLockInHistory(client, lock)) };
+}
+
+/** The nodes' records of this cluster; none unless the backups may be on node disks. @throws EtcdError */
+export async function readOwnRecords({
+  client,
+  cluster,
+  config,
+  signal,
+}: Pick<Run, 'client' | 'cluster' | 'config' | 'signal'>): Promise<NodeRecord[]> {
+  if (config.backup.node === undefined) return [];
+  const ids = [cluster.id, ...(cluster.lineage?.predecessors ?? [])];
+  return selectRecords(
+    await withAbort(readNodeRecords(client), signal),
+    config.clusterName ?? cluster.id,
+    ids,
+  );
 }
 
 /** Undefined if there is none. The guard never uses it, because it must not wait. */

@@ -1,3 +1,4 @@
+import { toRescue } from '../backup/last-rescue.ts';
 import { toLossHold, TURN_OFF_APPLICATIONS } from '../backup/loss/advice.ts';
 import { areRelated, toFacts } from '../backup/loss/compare.ts';
 import { decideLosses, type LossDecision } from '../backup/loss/decide.ts';
@@ -180,7 +181,10 @@ export async function announceBackup(run: Run, guarantee: BackupGuarantee | unde
   if (!acceptsWrites) return true;
   try {
     if (node !== undefined && lossThreshold > 0 && comparison !== undefined)
-      await withAbort(writeNodeRecord(client, toFacts(manifest), comparison.losses), signal);
+      await withAbort(
+        writeNodeRecord(client, toFacts(manifest), comparison.losses, toRescue(manifest)),
+        signal,
+      );
     await withAbort(recordSharedStore(run), signal);
     return true;
   } catch (error) {

@@ -9,6 +9,7 @@ import {
   findFullestMember,
   formatQuotaUsage,
   formatUsageCommand,
+  needsWarning,
   TARGET_USAGE,
 } from './plan/quota.ts';
 import type { Report } from './report.ts';
@@ -26,24 +27,23 @@ export function findNearlyFullAdvice({ error, steps, warnings, warningCodes }: R
 }
 
 /** Warns of a file that stays nearly full, unless a step has done so. Call this after the final sizes were recorded. */
-export function warnIfStillFull(config: Config, { isRescue, recorder }: RunContext): void {
+export function warnIfStillFull(config: Config, { recorder }: RunContext): void {
   const { clusterStatus, membersAfter: members, ended, steps, usage, warnings } = recorder.state;
   if (config.isBackupOnly || !clusterStatus || !members) return;
   if (warnings.some(({ code }) => code === 'quota-nearly-full')) return;
   const cluster = { ...clusterStatus, members };
   const fullest = findFullestMember(cluster, config);
+  if (fullest === undefined || !needsWarning(fullest, config)) return;
   const { quotaUsage } = config.guard;
-  // A rescue can succeed and still free too little.
-  const isAboveGuard = isRescue && steps.disarm?.status === 'skipped' && (fullest?.usage ?? 0) >= quotaUsage;
-  if (fullest === undefined || (fullest.usage < TARGET_USAGE && !isAboveGuard)) return;
-  const threshold = isAboveGuard ? `, and GUARD_QUOTA_USAGE is ${formatPercent(quotaUsage)}` : '';
+  const isByGuard = quotaUsage > 0 && fullest.usage < TARGET_USAGE;
+  const threshold = isByGuard ? `, and GUARD_QUOTA_USAGE is ${formatPercent(quotaUsage)}` : '';
   const warn = (problem: string, advice: string): void =>
     recorder.warn('quota-nearly-full', `${problem}. ${advice}`);
   const stillFull = `etcd is still nearly full: ${formatQuotaUsage(fullest)}${threshold}`;
   if (isUnfinished(ended, steps)) return warn(stillFull, "Follow the advice of this run's error first");
-  if (config.defrag.isWithheld && steps.disarm?.status === 'skipped')
+  if (config.defrag.withheldFor && steps.disarm?.status === 'skipped')
     return warn(
-      `${WITHHELD}: ${formatQuotaUsage(fullest)}`,
+      `${WITHHELD[config.defrag.withheldFor]}: ${formatQuotaUsage(fullest)}`,
       `See which keys are written most with ${formatUsageCommand(config)}, and slow down their clients. If this load is normal, ${adviseOnQuota(config)}`,
     );
   const onLiveData = [

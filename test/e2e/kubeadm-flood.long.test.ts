@@ -6,10 +6,10 @@ import { startWebhook } from '../support/run/webhook.ts';
 import { completeJob, runHelmOn } from './release.ts';
 import { MINUTE_MS, startSmallQuota } from './small-quota.ts';
 
-// One kubeadm node, whose only member the guard leaves alone until NOSPACE. All sizes are percent of the quota.
+// A write loop on kubeadm nodes. All sizes are percent of the quota.
 
-const NODES = 1;
-const MINUTES = 30;
+const NODES = Number(process.env.NODES ?? 1);
+const MINUTES = Number(process.env.MINUTES ?? 20);
 
 const stack = new AsyncDisposableStack();
 after(() => stack.disposeAsync());
@@ -17,12 +17,12 @@ after(() => stack.disposeAsync());
 const nodes = await startSmallQuota(stack, { suspend: true }, NODES);
 const hook = stack.use(await startWebhook(GATEWAY));
 
-test('checks end each NOSPACE of a long flood that begins at 40, two minutes before one of them', {
+test('etcd refuses no write of a long loop that begins at 40, a minute before a check', {
   timeout: (MINUTES + 15) * MINUTE_MS,
 }, async (t) => {
   await nodes.addLiveData(40);
   await completeJob(nodes.plane, 'night');
-  const first = new Date(Date.now() + 2.5 * MINUTE_MS).getUTCMinutes() % 10;
+  const first = new Date(Date.now() + 2 * MINUTE_MS).getUTCMinutes() % 10;
   const values = {
     suspend: false,
     guard: {
@@ -35,10 +35,23 @@ test('checks end each NOSPACE of a long flood that begins at 40, two minutes bef
   const flags = Object.entries(values).map(([name, value]) => `--set-json=${name}=${JSON.stringify(value)}`);
   await runHelmOn(nodes.plane, 'upgrade', 'etcd-upkeep', CHART, '--reuse-values', ...flags);
 
-  const gaps = await nodes.keepFlooding(10, MINUTES);
+  const listRestarts = () =>
+    nodes.kube('get', 'pods', '--selector=tier=control-plane', '--output=jsonpath={..restartCount}');
+  const restarts = await listRestarts();
+  const seen = await nodes.keepFlooding(11, MINUTES);
   const messages = hook.take();
-  t.diagnostic(await nodes.kube('get', 'pods').catch(String));
-  t.diagnostic(`gaps in seconds: ${gaps.join()}; ${messages.length} messages`);
-  assert.ok(gaps.length >= 3 && Math.max(...gaps) < 120);
-  assert.ok(messages.length >= 5 && messages.length <= 20);
+  t.diagnostic(
+    JSON.stringify({ ...seen, restarts: [restarts, await listRestarts()], messages: messages.length }),
+  );
+  t.diagnostic(await nodes.kube('get', 'pods', '--output=wide'));
+  const checks = '--selector=app.kubernetes.io/component=guard';
+  const log = await nodes.kube('logs', checks, '--tail=-1');
+  for (const line of log
+    .split('\n')
+    .filter((one) => /"msg":"(report|starting a run|a database is|no second)/.test(one))) {
+    const { time, msg, reason, summary } = JSON.parse(line);
+    t.diagnostic(`${time} ${msg}: ${summary ?? reason}`);
+  }
+  assert.deepEqual([seen.refused, await listRestarts()], [0, restarts]);
+  assert.ok(messages.length > 0 && messages.length <= 20);
 });

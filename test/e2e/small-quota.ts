@@ -62,21 +62,25 @@ export async function startSmallQuota(stack: AsyncDisposableStack, values: objec
     return Math.round((performance.now() - began) / 1000);
   }
 
-  /** Writes this much per minute, whatever etcd refuses. @returns the seconds of each outage */
-  async function keepFlooding(percent: number, minutes: number): Promise<number[]> {
-    const pauseMs = 250;
-    const bytes = Math.round((percent / 100) * QUOTA * (pauseMs / MINUTE_MS));
-    const gaps: number[] = [];
-    let writtenAt = performance.now();
+  /** Overwrites one value of 50 kB, this much per minute, whatever etcd refuses. `peaks` has the file's size in each minute. */
+  async function keepFlooding(percent: number, minutes: number) {
+    const bytes = 50_000;
+    const pauseMs = (MINUTE_MS * bytes) / ((percent / 100) * QUOTA);
+    const seen = { refused: 0, failed: 0, longestGapMs: 0, peaks: [] as number[] };
+    const began = performance.now();
+    let writtenAt = began;
     const noteGap = (): void => {
-      const seconds = Math.round((performance.now() - writtenAt) / 1000);
-      if (seconds >= 2) gaps.push(seconds);
+      seen.longestGapMs = Math.max(seen.longestGapMs, Math.round(performance.now() - writtenAt));
       writtenAt = performance.now();
     };
-    for (const end = writtenAt + minutes * MINUTE_MS; performance.now() < end;)
-      await Promise.all([put(bytes).then(noteGap, () => undefined), sleep(pauseMs)]);
-    noteGap();
-    return gaps;
+    const noteError = ({ message }: Error) =>
+      (seen[/database space exceeded/.test(message) ? 'refused' : 'failed'] += 1);
+    for (let minute = 1; minute <= minutes; minute += 1) {
+      while (performance.now() < began + minute * MINUTE_MS)
+        await Promise.all([put(bytes).then(noteGap, noteError), sleep(pauseMs)]);
+      seen.peaks.push(Number((await readUsage().catch(() => NaN)).toFixed(1)));
+    }
+    return seen;
   }
 
   /** Finds the pod of a check that has said that it stays. */

@@ -186,6 +186,15 @@ test('the odd member in a record of 0.6.3 still opens', async () => {
   assert.deepEqual(parseNodeRecord(text), JSON.parse(text));
 });
 
+test("the cause of a rescue of 0.6.2 still opens, in a manifest and in a node's record", async () => {
+  const [file = ''] = globSync(join(locateRelease('0.6.2'), 'rescue/prod/*.json'));
+  assert.partialDeepStrictEqual(parseManifest(await readFile(file, 'utf8')), {
+    value: { rescueCause: 'nearly-full' },
+  });
+  const record = await readFile(join(locateRelease('0.6.2'), 'rescue-record.json'), 'utf8');
+  assert.partialDeepStrictEqual(parseNodeRecord(record), { rescue: { node: 'cp-1', cause: 'nearly-full' } });
+});
+
 test('every field of every released manifest still opens, including the clocks of 8238ff69', async () => {
   const files = globSync(join(RELEASED, '**/prod/*.{db,zst,age}.json'));
   assert.ok(files.some((file) => file.includes('8238ff69/clocks/')));

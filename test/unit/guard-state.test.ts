@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import {
-  computePause,
   computeTimeLeft,
   findGrownUsage,
+  findProbeDeadline,
   findRecentOutage,
+  getExitCode,
+  isAboutToFill,
   mayAssess,
-  mayRunAtNoSpace,
+  mayRunUrgently,
   mustStay,
 } from '../../src/guard/decide/next.ts';
 import { createState, recordCheck, recordError } from '../../src/guard/decide/state.ts';
@@ -20,6 +22,7 @@ type Step = [second: number, percent: number | 'error', changes?: CheckChanges];
 
 const WARNING = { kind: 'assessed' } as const;
 const RUN = { kind: 'run' } as const;
+const COMPACTION = { kind: 'compaction' } as const;
 const FULL = { kind: 'still-full', exitCode: 5, blocksJobs: true } as const;
 const RESCUE = { kind: 'run-at-nospace', blocksJobs: true } as const;
 
@@ -42,11 +45,18 @@ const STAYS: Record<string, { steps: Step[]; exitCode?: number; leftSeconds?: nu
   'a rescue at the end of the stay': { steps: [[0, 85], [590, 90, RUN], [620, 40], [630, 41]] },
   'an overdue check of a slow flood': { steps: [[0, 40], [10, 42]], leftSeconds: -5 },
   'an overdue check, which probes again after each examination': { steps: [[0, 85, WARNING], [15, 86, WARNING], [25, 86]], leftSeconds: -5 },
+  'an overdue check of a steady file': { steps: [[0, 93, { ...WARNING, inUse: 0.91 }], [10, 93, { inUse: 0.912 }]], leftSeconds: -5 },
+  'an overdue check of a burst, until it has compacted': { steps: [[0, 88, WARNING], [10, 88.5], [25, 89.2, COMPACTION], [35, 89.3, { inUse: 0.8 }], [45, 89.3, { inUse: 0.805 }]], leftSeconds: -5 },
+  'a write loop that is stopped just before the handover': { steps: [[0, 85], [585, 95, COMPACTION], [595, 96, { inUse: 0.5 }], [605, 96, { inUse: 0.52 }]] },
   'a file that is about to reach its quota': { steps: [[0, 85], [585, 90], [600, 93], [615, 96], [630, 96]] },
   'NOSPACE that keeps the successor from starting': { steps: [[0, 100, FULL], [600, 100, FULL], [700, 'error'], [900, 100, RESCUE], [915, 85], [925, 85]] },
   'controllers that have crashed at NOSPACE': { steps: [[0, 100, RESCUE], [15, 40, { blocksJobs: true }], [700, 40, { blocksJobs: true }], [715, 40]] },
   'NOSPACE in another etcd than that of the Job': { steps: [[0, 100, { ...FULL, blocksJobs: false }], [600, 100, { ...FULL, blocksJobs: false }]], exitCode: 5 },
   'a failed backup': { steps: [[0, 85, { ...RUN, exitCode: 4 }], [15, 85]], exitCode: 4 },
+  'a failed backup at NOSPACE': { steps: [[0, 100, { ...RESCUE, exitCode: 4, blocksJobs: false }], [10, 100, { ...FULL, blocksJobs: false }]], exitCode: 4 },
+  'NOSPACE that another run ends': { steps: [[0, 100, FULL], [15, 100, { isBusy: true }], [30, 50], [600, 50]] },
+  'NOSPACE that another run ends after ours could not': { steps: [[0, 100, { ...RESCUE, exitCode: 5 }], [10, 100, { isBusy: true }], [30, 50], [600, 50]] },
+  'NOSPACE that another run has not ended yet': { steps: [[0, 100, FULL], [600, 100, { isBusy: true }]], exitCode: 5 },
   'an incomplete run': { steps: [[0, 85, { ...RUN, exitCode: 5 }], [15, 85], [600, 85]], exitCode: 5 },
   'probes that fail': { steps: [[0, 85], [15, 95], [30, 'error'], [600, 'error']] },
 };
@@ -63,26 +73,102 @@ describe('when a check that stays leaves', () => {
             : recordCheck(state, fakeCheck(percent / 100, { at: now, ...changes }), HOUR, now);
         return !mustStay(state, now);
       });
-      assert.deepEqual([leaves.indexOf(true), state.exitCode], [steps.length - 1, exitCode]);
+      assert.deepEqual([leaves.indexOf(true), getExitCode(state)], [steps.length - 1, exitCode]);
     });
 });
 
-test('the second probe comes within ten seconds, and an examination does not delay later ones', () => {
-  const first = recordCheck(createState('stay', 600_000), fakeCheck(0.5), HOUR, 0);
-  const second = recordCheck(first, fakeCheck(0.6, { at: 10_000 }), HOUR, 10_000);
-  assert.deepEqual([computePause(first, 60_000, 0), computePause(first, 200, 0)], [10_000, 200]);
-  assert.deepEqual([computePause(second, 15_000, 4000), computePause(second, 15_000, 20_000)], [11_000, 0]);
+test('a probe that has to show the pace comes within ten seconds, but a loop waits below the threshold', () => {
+  const deadlines = (
+    [
+      ['stay', 0.5],
+      ['loop', 0.85],
+      ['loop', 0.5],
+    ] as const
+  ).map(([mode, usage]) =>
+    findProbeDeadline(recordCheck(createState(mode), fakeCheck(usage), HOUR, 4000), 60_000),
+  );
+  assert.deepEqual(deadlines, [10_000, 10_000, Infinity]);
 });
 
-test('only a check with a quarter of its time left waits for growth', () => {
-  const waits = [590_000, 150_000, 149_000, -5000].map(
-    (leftMs) => findGrownUsage(createState('stay', 600_000, leftMs), 0.88) !== undefined,
-  );
-  assert.deepEqual(waits, [true, true, false, false]);
+test('only a single check does not wait for growth', () => {
+  const states = [createState('stay', 600_000, -5000), createState('loop'), createState('once')];
   assert.deepEqual(
-    [findGrownUsage(createState('loop'), 0.5), findGrownUsage(createState('once'), 0.5)],
-    [0.51, undefined],
+    states.map((state) => findGrownUsage(state, 0.5)),
+    [0.51, 0.51, undefined],
   );
+});
+
+/** Sizes are percent of the quota. Each rescue leaves 50 in use. */
+interface Writes {
+  perMinute: number;
+  /** The size in use at which the writes end. */
+  until?: number;
+  /** Whether kube-apiserver removes the history of five minutes. */
+  isSteady?: boolean;
+  start?: number;
+  everySeconds?: number;
+  backupSeconds?: number;
+}
+
+/** The sizes in use at which a guard finds, within an hour, that etcd is about to be full. */
+function listLateRescues({
+  perMinute,
+  until = Infinity,
+  isSteady,
+  start = 81,
+  everySeconds = 15,
+  backupSeconds = 1,
+}: Writes) {
+  const backupSpeed = fakeCheck(0).probe.quotaBytes / backupSeconds / 1000;
+  const everyMs = everySeconds * 1000;
+  const rescues: number[] = [];
+  let [state, from, since, file] = [createState('loop'), start, 0, start];
+  for (let now = 0; now < HOUR; now = Math.ceil(Math.min(now + everyMs, findProbeDeadline(state, everyMs)))) {
+    const inUse = Math.min(
+      until,
+      from + (perMinute * ((now - since) % (isSteady ? 300_000 : Infinity))) / 60_000,
+    );
+    file = Math.max(file, inUse);
+    const check = fakeCheck(file / 100, { at: now, inUse: inUse / 100, backupSpeed });
+    const isLate = isAboutToFill(state, check.probe, everyMs);
+    state = recordCheck(state, { ...check, ...(isLate && COMPACTION) }, HOUR, now);
+    if (!isLate) continue;
+    rescues.push(Math.round(inUse));
+    [from, since] = [50, now];
+  }
+  return [...new Set(rescues)];
+}
+
+// biome-ignore format: one row per sequence
+const LATE_RESCUES: Record<string, [Writes, sizes: number[]]> = {
+  'a write loop, each time at the same size': [{ perMinute: 11 }, [94]],
+  'the same with the static pod': [{ perMinute: 11, everySeconds: 30 }, [94]],
+  'the same with a rare probe': [{ perMinute: 11, everySeconds: 600 }, [94]],
+  'the same with a slow backup': [{ perMinute: 11, backupSeconds: 20 }, [87]],
+  'a slow loop': [{ perMinute: 2 }, [99]],
+  'a loop that stops at 88 %': [{ perMinute: 11, until: 88 }, []],
+  'a steady file at 93 %': [{ perMinute: 0.8, start: 89, isSteady: true }, []],
+  'the same with a very slow store': [{ perMinute: 0.8, start: 89, isSteady: true, backupSeconds: 600 }, []],
+};
+
+describe('when history is about to fill etcd', () => {
+  for (const [name, [writes, sizes]] of Object.entries(LATE_RESCUES))
+    test(name, () => assert.deepEqual(listLateRescues(writes), sizes));
+});
+
+test('after failed backups, a long GUARD_MIN_PAUSE delays a run at NOSPACE by at most 30 minutes', () => {
+  let state = createState('loop');
+  const minutes = [...Array(130).keys()].filter((minute) => {
+    const runs = mayRunUrgently(state, minute * 60_000);
+    state = recordCheck(
+      state,
+      fakeCheck(1, runs ? { ...RESCUE, exitCode: 4 } : FULL),
+      6 * HOUR,
+      minute * 60_000,
+    );
+    return runs;
+  });
+  assert.deepEqual(minutes, [0, 1, 3, 7, 15, 31, 61, 91, 121]);
 });
 
 const recordRescue = (blocksJobs: boolean) =>
@@ -112,7 +198,7 @@ test("a stay counts from the Job's scheduled time, but a clock that is behind do
 
 test('at NOSPACE, a failed backup delays the next run, but a member that has just exited does not', () => {
   const mayRun = [4, 3].map((exitCode) =>
-    mayRunAtNoSpace(recordCheck(createState('loop'), fakeCheck(1, { ...RESCUE, exitCode }), HOUR, 0), 1),
+    mayRunUrgently(recordCheck(createState('loop'), fakeCheck(1, { ...RESCUE, exitCode }), HOUR, 0), 1),
   );
   assert.deepEqual(mayRun, [false, true]);
 });

@@ -194,7 +194,7 @@ test('the 24-hour rule allows a compaction if the history is at least as large a
 
 test('a run that only compacts still defragments if it finds NOSPACE', () => {
   const policy = loadPolicy();
-  const withheld = { ...policy, defrag: { ...policy.defrag, isWithheld: true } };
+  const withheld = { ...policy, defrag: { ...policy.defrag, withheldFor: 'steady-file' as const } };
   const decisions = [filled(0.9), filled(1, nospace)].map(
     (cluster) => decideDefragmentation(cluster, withheld, []).do,
   );

@@ -100,6 +100,10 @@ export const COMPARISON = object({
   losses: list(LOSS, MAX_LOSSES),
 });
 
+/** A backup of a run that the guard has started. `cause` is the manifest's `rescueCause`. */
+export type Rescue = z.infer<typeof RESCUE>;
+const RESCUE = object({ name: BACKUP, startedAt: TIME, node: optional(NAME), cause: optional(string(100)) });
+
 /** What a node with backups on its disk tells the other nodes. */
 export type NodeRecord = z.infer<typeof NODE_RECORD>;
 const NODE_RECORD = object({
@@ -108,6 +112,8 @@ const NODE_RECORD = object({
   /** The first backup of any node since etcd was restored or started empty. A node that missed that event compares with it. */
   first: FACTS,
   losses: list(LOSS, MAX_LOSSES),
+  /** The node's last rescue; missing if it had none, and in records of earlier versions. */
+  rescue: optional(RESCUE),
 });
 
 export function parseNodeRecord(text: string): NodeRecord | undefined {

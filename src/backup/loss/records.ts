@@ -4,7 +4,7 @@ import { tryEachVoter } from '../../etcd/cluster/members.ts';
 import { DAY_MS } from '../../util/async.ts';
 import { NODES_PREFIX } from '../../util/etcd-keys.ts';
 import { mergeLosses } from './decide.ts';
-import { type BackupFacts, type Loss, type NodeRecord, parseNodeRecord } from './formats.ts';
+import { type BackupFacts, type Loss, type NodeRecord, parseNodeRecord, type Rescue } from './formats.ts';
 import { getStartTime } from './knowledge.ts';
 import { limitLosses } from './limits.ts';
 
@@ -48,6 +48,7 @@ export async function writeNodeRecord(
   client: ClusterClient,
   newest: BackupFacts,
   losses: readonly Loss[],
+  newRescue: Rescue | undefined,
 ): Promise<void> {
   // Read again, because `release` may have changed them since the comparison.
   const records = await readNodeRecords(client);
@@ -59,11 +60,13 @@ export async function writeNodeRecord(
     ...losses,
     ...(records.get(own)?.losses ?? []).filter(({ state }) => state === 'ended'),
   ]);
+  const rescue = newRescue ?? current.find((record) => record.newest.node === newest.node)?.rescue;
   await putRecord(client, own, {
     format: 1,
     newest,
     first: current[0]?.first ?? newest,
     losses: limitLosses(merged),
+    ...(rescue && { rescue }),
   });
 
   const others = [...records]

@@ -1,5 +1,8 @@
 import type { Config } from '../../config/config.ts';
+import { EXIT } from '../../errors.ts';
 import { MINUTE_MS } from '../../util/async.ts';
+import type { ProbeFacts } from '../result.ts';
+import { getFullAt, measurePace, USUAL_BACKUP_SPEED } from './pace.ts';
 import { hasPassedDefragUsage, toLevel, URGENT_USAGE } from './rescue.ts';
 import { type GuardState, HANDOVER_MS, hasBackup } from './state.ts';
 import { addGrowth } from './steady.ts';
@@ -10,6 +13,12 @@ import { addGrowth } from './steady.ts';
 const ASSESSMENTS_PER_PAUSE = 6;
 /** The default of GUARD_MIN_PAUSE. A longer pause delays only runs below `URGENT_USAGE`. */
 const DEFAULT_PAUSE_MS = 30 * MINUTE_MS;
+/** The pause of `--stay` without `--every`. */
+export const STAY_EVERY_MS = 15_000;
+/** The shortest pause that shows the pace, and the time that a check needs to confirm a write loop. */
+const MIN_PACE_MS = 3000;
+/** A longer lead would reach the history of a steady file, which kube-apiserver compacts every five minutes. */
+const MAX_LEAD_MS = 3 * MINUTE_MS;
 /** The longest pause before a probe that has to show the pace. */
 const PACE_MS = 10_000;
 /** NOSPACE crashes Kubernetes' controllers, and kubelet delays their restart by up to five minutes. */
@@ -39,28 +48,55 @@ export function mayAssess(state: GuardState, usage: number, config: Config, now:
   return now - at >= Math.min(config.guard.minPauseMs, DEFAULT_PAUSE_MS) / ASSESSMENTS_PER_PAUSE;
 }
 
-/** Only a run without a backup delays the next one here: etcd has the record of all others. */
-export const mayRunAtNoSpace = ({ backoff }: GuardState, now: number): boolean =>
-  now >= backoff.until || backoff.hadBackup;
+/** At NOSPACE, or just before it. Only a run without a backup delays the next one there. */
+export const mayRunUrgently = ({ backoff, run }: GuardState, now: number): boolean =>
+  backoff.hadBackup || now >= Math.min(backoff.until, run.at + DEFAULT_PAUSE_MS);
+
+/** How long before the quota a check stops a write loop: two probes, and twice the time of a backup. */
+export function computeLead(
+  { backupSpeed = USUAL_BACKUP_SPEED }: GuardState,
+  { quotaBytes }: ProbeFacts,
+  everyMs: number,
+): number {
+  const probeMs = Math.max(MIN_PACE_MS, Math.min(everyMs, STAY_EVERY_MS));
+  return Math.min(MAX_LEAD_MS, 2 * (probeMs + quotaBytes / backupSpeed));
+}
+
+/** Whether this probe is so close to the quota that a write loop has to be stopped now. */
+export const isAboutToFill = (state: GuardState, probe: ProbeFacts, everyMs: number): boolean =>
+  getFullAt(measurePace(state.probe, probe)) <= probe.at + computeLead(state, probe, everyMs) &&
+  mayRunUrgently(state, probe.at);
 
 /** The usage from which the file has grown since the last run; undefined if this process cannot see growth. */
-export const findGrownUsage = ({ seesGrowth, run }: GuardState, usage: number): number | undefined =>
-  seesGrowth ? addGrowth(Math.min(usage, run.lowestUsage)) : undefined;
+export const findGrownUsage = ({ mode, run }: GuardState, usage: number): number | undefined =>
+  mode === 'once' ? undefined : addGrowth(Math.min(usage, run.lowestUsage));
 
 /** The revision of a NOSPACE from which the controllers may not have recovered yet. */
 export const findRecentOutage = ({ outage }: GuardState, now: number): number | undefined =>
   outage && now - outage.at < RESTART_MS ? outage.revision : undefined;
 
 /** Whether a check that may stay probes again. */
-export function mustStay({ probe, fullAt, exitCode, dueAt, isWatching }: GuardState, now: number): boolean {
+export function mustStay({ probe, pace, run, dueAt, stayMs, isWatching }: GuardState, now: number): boolean {
   // Also if it is due: its successor might not start in time.
-  if (probe?.blocksJobs || fullAt === undefined || fullAt < now + HANDOVER_MS) return true;
+  if (probe?.blocksJobs || pace.kind === 'unknown' || getFullAt(pace) < now + HANDOVER_MS) return true;
   // After most failures the Job starts a new pod, perhaps on a node whose store works.
-  if (now >= dueAt || !hasBackup(exitCode)) return false;
+  if (!hasBackup(run.exitCode)) return false;
+  // If the node's clock is ahead, a check is due at once, and the next one is far off.
+  const isBurst = pace.kind === 'filling' && pace.isFileGrowing && pace.fullAt < now + stayMs;
+  if (now >= dueAt) return isBurst && probe?.isNearlyFull === true;
   // Another run can pause the writes, which hides their pace.
   return isWatching || probe?.isBusy === true;
 }
 
-/** The pause counts from the probe, because an examination must not delay the one that shows a burst's growth. */
-export const computePause = ({ fullAt }: GuardState, everyMs: number, sinceProbeMs: number): number =>
-  Math.max(0, Math.ceil(Math.min(everyMs, fullAt === undefined ? PACE_MS : Infinity) - sinceProbeMs));
+/** A failed backup comes first, because the Job then tries another node. */
+export const getExitCode = ({ run, isStillFull }: GuardState): number =>
+  isStillFull && hasBackup(run.exitCode) ? EXIT.partial : run.exitCode;
+
+/** When the next probe has to come, whatever `everyMs` is. It counts from the last one, so that an examination does not delay it. */
+export function findProbeDeadline(state: GuardState, everyMs: number): number {
+  const { mode, probe, pace } = state;
+  if (probe === undefined || (probe.isAtNoSpace && pace.kind !== 'unknown')) return Infinity;
+  if (pace.kind === 'unknown') return mode === 'stay' || probe.isNearlyFull ? probe.at + PACE_MS : Infinity;
+  // A probe at the start of the lead stops each write loop at the same size, so the file does not creep upward.
+  return Math.max(probe.at + MIN_PACE_MS, getFullAt(pace) - computeLead(state, probe, everyMs));
+}

@@ -5,8 +5,15 @@ import { type ClusterStatus, getVoters } from '../../etcd/types.ts';
 import type { Policy } from '../../run/plan/decision.ts';
 import { decideDefragmentation, decideMembers, explainUpgrade } from '../../run/plan/defragment.ts';
 import { formatMemberById } from '../../run/plan/health.ts';
-import { findFullestMember, formatQuotaUsage, type FullestMember, getQuota } from '../../run/plan/quota.ts';
+import {
+  findFullestMember,
+  formatQuotaUsage,
+  type FullestMember,
+  getQuota,
+  MAX_USAGE,
+} from '../../run/plan/quota.ts';
 import { formatDuration, formatMebibytes, formatPercent } from '../../util/format.ts';
+import type { Sizes } from './pace.ts';
 import { decideOnSteadyFile, type SteadyFacts } from './steady.ts';
 
 // Decides whether `guard` starts a run. The first decision rests on the probe alone, the second one also on the store.
@@ -15,6 +22,8 @@ type GuardPolicy = Policy & Pick<Config, 'guard'>;
 
 /** The fields of a probe that the first decision needs. */
 type ProbeResult = Pick<ClusterStatus, 'members' | 'quotas' | 'alarms'> & { lock: string | undefined };
+
+type Files = Pick<ClusterStatus, 'members' | 'quotas'>;
 
 export type ProbeDecision =
   | { kind: 'busy' | 'quiet' | 'unknown-quota'; reason: string }
@@ -46,16 +55,17 @@ export function decideOnProbe(
 export const explainBelowThreshold = (fullest: FullestMember, quotaUsage: number): string =>
   `${formatQuotaUsage(fullest)}, below GUARD_QUOTA_USAGE (${formatPercent(quotaUsage)})`;
 
-/** The quota usage of the fullest member; 0 without a quota, and undefined if no member reports its quota. */
-export const computeUsage = (probe: ProbeResult, policy: Pick<Policy, 'quotaBytes'>): number | undefined =>
-  findFullestMember(probe, policy)?.usage ?? (hasNoQuota(probe, policy) ? 0 : undefined);
+export function toSizes(cluster: Files, policy: Pick<Policy, 'quotaBytes'>, at: number): Sizes {
+  const fullest = findFullestMember(cluster, policy);
+  const inUse = Math.max(0, ...getVoters(cluster).map(({ status }) => status?.dbSizeInUse ?? 0));
+  return {
+    at,
+    usage: fullest?.usage ?? (hasNoQuota(cluster, policy) ? 0 : undefined),
+    inUse: inUse / (fullest?.quotaBytes ?? Infinity),
+  };
+}
 
-/** The largest size in use, as a part of the fullest member's quota; 0 without one. */
-export const computeInUse = (probe: ProbeResult, policy: Pick<Policy, 'quotaBytes'>): number =>
-  Math.max(0, ...getVoters(probe).map(({ status }) => status?.dbSizeInUse ?? 0)) /
-  (findFullestMember(probe, policy)?.quotaBytes ?? Infinity);
-
-const hasNoQuota = (cluster: ProbeResult, policy: Pick<Policy, 'quotaBytes'>): boolean =>
+const hasNoQuota = (cluster: Files, policy: Pick<Policy, 'quotaBytes'>): boolean =>
   getVoters(cluster).every((member) => member.status && getQuota(member, cluster, policy).kind === 'none');
 
 /** What a run would free at one member. */
@@ -90,6 +100,8 @@ export interface RescueDecision {
   /** `compact`: a run without a defragmentation. */
   kind: 'run' | 'compact' | 'pause' | 'warn';
   reason: string;
+  /** Why a run only compacts. */
+  withheldFor?: Config['defrag']['withheldFor'];
   /** The remedy, if it does not depend on what fills the database. */
   nextStep?: string;
   /** The remedy that replaces the advice to delete objects. */
@@ -104,6 +116,8 @@ interface Assessment extends SteadyFacts {
   estimate: Estimate;
   /** The time since the last run that `guard` started; undefined if none is known. */
   sinceRescueMs?: number | undefined;
+  /** The same, on any node, if that run has stopped a write loop. */
+  sinceLoopMs?: number | undefined;
   /** Whether no client has written since that run. */
   isUnchanged?: boolean;
   /** What a run would do, if a setting turns the defragmentation off. */
@@ -119,7 +133,10 @@ export function decideRescue(
 ): RescueDecision {
   const { fullest, estimate, sinceRescueMs = Infinity, isUnchanged = false, disabledDefrag } = assessment;
   const { minPauseMs } = policy.guard;
-  if (sinceRescueMs < minPauseMs && fullest.usage < URGENT_USAGE) return toPauseDecision(sinceRescueMs);
+  const { sinceLoopMs = Infinity } = assessment;
+  if (sinceLoopMs < minPauseMs && fullest.usage < MAX_USAGE) return toLoopDecision(sinceLoopMs);
+  if (sinceRescueMs < minPauseMs && fullest.usage < URGENT_USAGE)
+    return toPauseDecision(sinceRescueMs, policy);
   if (disabledDefrag !== undefined && problems.length === 0) return { kind: 'warn', reason: disabledDefrag };
   if (getVoters(cluster).length === 1) {
     const reason =
@@ -138,7 +155,8 @@ export function decideRescue(
   if (tooLong !== undefined) return { kind: 'warn', reason: tooLong, nextStep: adviseOnPause(policy) };
   const minBytes = policy.defrag.minReclaimBytes;
   const bytes = estimate.bytes - refilledBytes + packingGain;
-  const packing = packingGain > 0 ? ", and the last backup's prediction" : '';
+  const where = formatScope(policy);
+  const packing = packingGain > 0 ? `, and the prediction of the last backup${where}` : '';
   const freed = `a run can free about ${formatMebibytes(bytes)} (estimated from ${basis}${packing})`;
   if (bytes >= minBytes) {
     const gain = { total: bytes, compactable: computeCompactable(fullest, estimate), history };
@@ -147,16 +165,35 @@ export function decideRescue(
   }
   if (includesHistory) {
     const tooLittle = `${freed}: less than DEFRAG_MIN_RECLAIM (${formatMebibytes(minBytes)})`;
-    const refilled = `By the last backup, a defragmentation would not return ${formatMebibytes(refilledBytes)} of free pages`;
+    const refilled = `By the last backup${where}, a defragmentation would not return ${formatMebibytes(refilledBytes)} of free pages`;
     const reason = refilledBytes > 0 ? `${tooLittle}. ${refilled}` : tooLittle;
     return { kind: 'warn', reason, lacksGain: true };
   }
   // Each run makes a backup, which is of no use if there is no history.
-  if (sinceRescueMs < minPauseMs) return toPauseDecision(sinceRescueMs);
+  if (sinceRescueMs < minPauseMs) return toPauseDecision(sinceRescueMs, policy);
   return {
     kind: 'run',
-    reason: `${formatQuotaUsage(fullest)}, and no backup shows how much of that is history`,
+    reason: `${formatQuotaUsage(fullest)}, and no backup${where} shows how much of that is history`,
   };
+}
+
+/**
+ * Replaces a run while a write loop is filling etcd. A defragmentation would not delay NOSPACE, and the guard could not stop the loop
+ * until it has ended.
+ */
+export function decideDuringLoop(
+  fullest: FullestMember,
+  estimate: Estimate,
+  { defrag }: Policy,
+): RescueDecision {
+  const compactable = computeCompactable(fullest, estimate);
+  if (estimate.includesHistory && compactable < defrag.minReclaimBytes)
+    return {
+      kind: 'warn',
+      reason: 'a write loop reuses the free pages, and its history stays until etcd is about to be full',
+    };
+  const reason = `${formatQuotaUsage(fullest)}, and a write loop is filling it. The run only compacts`;
+  return { kind: 'compact', withheldFor: 'write-loop', reason };
 }
 
 const computeCompactable = ({ status }: FullestMember, { bytes }: Estimate): number =>
@@ -194,9 +231,35 @@ const adviseOnPause = ({ defrag }: Policy): string =>
   'To shrink the file now, raise DEFRAG_MAX_PAUSE (in the chart, defrag.maxPause, which also applies to scheduled runs). ' +
   `Otherwise the guard can defragment when the file reaches ${formatPercent(defrag.quotaUsage)} of the quota (DEFRAG_QUOTA_USAGE).`;
 
-const toPauseDecision = (sinceRescueMs: number): RescueDecision => ({
+const toPauseDecision = (sinceRescueMs: number, policy: Policy): RescueDecision => ({
   kind: 'pause',
-  reason: `the last run that the guard started was ${formatDuration(sinceRescueMs / 1000)} ago (GUARD_MIN_PAUSE)`,
+  reason: `the last run that the guard started${formatScope(policy)} was ${formatDuration(sinceRescueMs / 1000)} ago (GUARD_MIN_PAUSE)`,
+});
+
+/** The loop may go on, and then needs the free pages again. */
+const toLoopDecision = (sinceMs: number): RescueDecision => ({
+  kind: 'pause',
+  reason: `the last rescue, ${formatDuration(sinceMs / 1000)} ago, was for a write loop, which reuses the free pages (GUARD_MIN_PAUSE)`,
+});
+
+/** Follows "the last backup" in a message, if the store may have only those of this node. */
+export const formatScope = ({ backup }: Pick<Policy, 'backup'>): string =>
+  backup.node === undefined ? '' : ' that this node can see';
+
+/**
+ * The configuration of a rescue that stops a write loop. The loop reuses the freed pages, so the file keeps its size. Only a file
+ * that the next large write would push over its quota is worth the pauses.
+ */
+export const toLoopConfig = (config: Config, cluster: Files): Config => ({
+  ...config,
+  compaction: { ...config.compaction, isWriteLoop: true },
+  defrag: {
+    ...config.defrag,
+    withheldFor:
+      getVoters(cluster).length === 1 || (findFullestMember(cluster, config)?.usage ?? 0) < MAX_USAGE
+        ? 'write-loop'
+        : undefined,
+  },
 });
 
 /** The configuration of a run that `guard` starts: it defragments from GUARD_QUOTA_USAGE on, within the same limits. */

@@ -1,6 +1,7 @@
 import { EXIT } from '../../errors.ts';
 import { MINUTE_MS } from '../../util/async.ts';
 import type { CheckResult, ProbedResult, ProbeFacts } from '../result.ts';
+import { getFullAt, measurePace, type Pace } from './pace.ts';
 
 /** All that a guard's process remembers. Times are those of `performance.now()`, and usages are parts of the quota. */
 export type GuardState = Readonly<{
@@ -8,14 +9,16 @@ export type GuardState = Readonly<{
   mode: 'once' | 'loop' | 'stay';
   /** When a check that stays hands over to the next one. */
   dueAt: number;
-  /** That of the last run, or of NOSPACE that no run can end. */
-  exitCode: number;
-  /** Whether the process has the time to see the file grow. */
-  seesGrowth: boolean;
+  /** The time between two checks that may stay. */
+  stayMs: number;
   /** The last probe that succeeded. */
   probe?: ProbeFacts;
-  /** When the quota is reached at the pace of the last two probes; undefined if only another probe can show that. */
-  fullAt: number | undefined;
+  /** That of the last two probes. */
+  pace: Pace;
+  /** Bytes per millisecond; undefined until an assessment has found a backup. */
+  backupSpeed?: number | undefined;
+  /** Whether NOSPACE has lasted since a check found that no run would end it. */
+  isStillFull: boolean;
   /** Whether the check has had a reason to stay until it is due. No rescue takes that back, because a flood goes on. */
   isWatching: boolean;
   /** The last probe at which NOSPACE kept Kubernetes from starting Jobs. */
@@ -23,7 +26,7 @@ export type GuardState = Readonly<{
   /** The last assessment, which a run includes. `lowestUsage` is the lowest since then. */
   assessment: { at: number; lowestUsage: number; reassessUsage: number };
   /** The last run. `lowestUsage` is the lowest since then, or since the first probe. */
-  run: { at: number; lowestUsage: number };
+  run: { at: number; lowestUsage: number; exitCode: number };
   /** The pause after runs that failed, or had to be repeated at once. */
   backoff: { until: number; uselessRuns: number; hasJustRun: boolean; hadBackup: boolean };
 }>;
@@ -33,9 +36,6 @@ export const HANDOVER_MS = MINUTE_MS;
 /** The pause after a run that did not help. After each further one it is twice as long, up to GUARD_MIN_PAUSE. */
 const FIRST_PAUSE_MS = MINUTE_MS;
 
-/** A compaction or a defragmentation lowers the size in use by more than this part of the quota. */
-const NOISE = 0.001;
-
 export const createState = (
   mode: GuardState['mode'],
   stayMs = Infinity,
@@ -44,23 +44,22 @@ export const createState = (
 ): GuardState => ({
   mode,
   dueAt: now + leftMs,
-  exitCode: EXIT.ok,
-  // A burst that uses up the room within one stay needs a quarter of that time for the growth of `addGrowth`.
-  seesGrowth: mode !== 'once' && leftMs >= stayMs / 4,
-  fullAt: undefined,
+  stayMs,
+  pace: { kind: 'unknown' },
+  isStillFull: false,
   isWatching: false,
   assessment: { at: -Infinity, lowestUsage: 0, reassessUsage: 0 },
-  run: { at: -Infinity, lowestUsage: Infinity },
+  run: { at: -Infinity, lowestUsage: Infinity, exitCode: EXIT.ok },
   backoff: { until: 0, uselessRuns: 0, hasJustRun: false, hadBackup: true },
 });
 
-export const isRun = ({ kind }: CheckResult): boolean => kind === 'run' || kind === 'run-at-nospace';
+export const isRun = ({ kind }: CheckResult): boolean =>
+  kind === 'compaction' || kind === 'run' || kind === 'run-at-nospace';
 
 export const hasBackup = (exitCode: number): boolean => exitCode === EXIT.ok || exitCode === EXIT.partial;
 
-/** A run that only compacts leaves the file as large as it was. As after a warning, only growth makes the next assessment urgent. */
-const keepsSize = ({ kind, exitCode, reassessUsage = Infinity }: CheckResult): boolean =>
-  kind === 'assessed' || (reassessUsage < Infinity && exitCode === EXIT.ok);
+/** After a warning or a compaction, only growth makes the next assessment urgent. */
+const keepsSize = ({ kind }: CheckResult): boolean => kind === 'assessed' || kind === 'compaction';
 
 export function recordCheck(
   state: GuardState,
@@ -69,25 +68,33 @@ export function recordCheck(
   now: number,
 ): GuardState {
   const { assessment, run } = state;
-  const { kind, probe, reassessUsage = Infinity } = result;
+  const { kind, probe, reassessUsage = Infinity, backupSpeed = state.backupSpeed } = result;
   const { usage = Infinity } = probe;
-  const fullAt = state.probe && predictFullAt(state.probe, probe);
+  const pace = measurePace(state.probe, probe);
+  // Another run may yet end the NOSPACE that ours has left.
+  const hasLeftNoSpace = probe.isAtNoSpace && run.exitCode === EXIT.partial;
   const isAssessed = kind === 'assessed' || isRun(result);
   const assessedAt = keepsSize(result) ? now : kind === 'run' ? -Infinity : assessment.at;
   return {
     ...state,
-    exitCode: isRun(result) || kind === 'still-full' ? result.exitCode : state.exitCode,
     probe,
-    // NOSPACE may have begun during a run or an assessment.
-    fullAt: kind === 'assessed' || kind === 'run' ? undefined : fullAt,
-    isWatching: state.isWatching || probe.isNearlyFull || (fullAt ?? Infinity) < state.dueAt + HANDOVER_MS,
+    // NOSPACE may have begun during a run or an assessment, so a check must not leave by this pace.
+    pace: state.mode === 'stay' && isAssessed && !probe.isAtNoSpace ? { kind: 'unknown' } : pace,
+    backupSpeed,
+    isStillFull:
+      !isRun(result) && probe.isAtNoSpace && (kind === 'still-full' || hasLeftNoSpace || state.isStillFull),
+    isWatching: state.isWatching || probe.isNearlyFull || getFullAt(pace) < state.dueAt + HANDOVER_MS,
     outage: probe.isAtNoSpace && probe.blocksJobs ? probe : state.outage,
     assessment: isAssessed
       ? { at: assessedAt, lowestUsage: usage, reassessUsage }
       : { ...assessment, lowestUsage: Math.min(usage, assessment.lowestUsage) },
     run: isRun(result)
-      ? { at: now, lowestUsage: usage }
-      : { ...run, lowestUsage: Math.min(usage, run.lowestUsage) },
+      ? { at: now, lowestUsage: usage, exitCode: result.exitCode }
+      : {
+          at: run.at,
+          lowestUsage: Math.min(usage, run.lowestUsage),
+          exitCode: hasLeftNoSpace ? EXIT.ok : run.exitCode,
+        },
     backoff: updateBackoff(state, result, minPauseMs, now),
   };
 }
@@ -95,17 +102,9 @@ export function recordCheck(
 /** A probe that fails may hide a flood, so the check stays until it is due. */
 export const recordError = (state: GuardState): GuardState => ({
   ...state,
-  fullAt: Infinity,
+  pace: { kind: 'level' },
   isWatching: true,
 });
-
-function predictFullAt(before: ProbeFacts, { at, usage = 0, inUse }: ProbeFacts): number | undefined {
-  const growth = inUse - before.inUse;
-  if (growth < -NOISE) return undefined;
-  // Writes use free pages first. If the file grows all the same, they are too scattered.
-  const room = 1 - (usage > (before.usage ?? 0) ? usage : inUse);
-  return growth > 0 ? at + (room / growth) * (at - before.at) : Infinity;
-}
 
 function updateBackoff({ backoff }: GuardState, result: CheckResult, maxPauseMs: number, now: number) {
   const { kind, exitCode } = result;

@@ -19,7 +19,7 @@ export const addGrowth = (usage: number): number =>
 
 export interface SteadyFacts {
   fullest: FullestMember;
-  /** From this usage, the guard has seen the file grow. If it has no time to see that, it compacts to be safe. */
+  /** From this usage, the guard has seen the file grow. If it probes only once, it compacts to be safe. */
   grownUsage?: number | undefined;
   now: Date;
 }
@@ -35,7 +35,7 @@ interface Gain {
 }
 
 type SteadyDecision = { reason: string; reassessUsage: number } & (
-  | { kind: 'compact' }
+  | { kind: 'compact'; withheldFor: 'steady-file' }
   | { kind: 'warn'; fallbackStep: string }
 );
 
@@ -73,7 +73,7 @@ export function decideOnSteadyFile(
   if (isWorthCompacting && !waitsForGrowth) {
     const sizes = `about ${formatMebibytes(history)} of history leave ${formatMebibytes(room)} for writes`;
     const reason = `${formatQuotaUsage(fullest)}, and ${sizes}. The run only compacts, because of the 24-hour rule`;
-    return { kind: 'compact', reason, reassessUsage };
+    return { kind: 'compact', withheldFor: 'steady-file', reason, reassessUsage };
   }
   return {
     kind: 'warn',

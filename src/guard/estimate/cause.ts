@@ -3,6 +3,7 @@ import type { RewrittenKey } from '../../etcd/recent-writes.ts';
 import { formatUsageCommand, IN_A_JOB } from '../../run/plan/quota.ts';
 import { toResourcePath } from '../../util/etcd-keys.ts';
 import { escapeControls, formatBytes, pluralize } from '../../util/format.ts';
+import { formatScope } from '../decide/rescue.ts';
 import type { Space } from './space.ts';
 import type { Growth } from './growth.ts';
 import { describeTopResource, type TopResource } from './top-resource.ts';
@@ -76,7 +77,7 @@ export function findCause(
   }
   const hasWriter = overwritten >= NOTABLE_SHARE * file && !rewrittenKeys.every(isHeartbeat);
   if (top && file - live < LARGE_SHARE * file && !hasWriter && !space.shrinking.includes(top.resource))
-    return { ...top, filledBy: describeTopResource(top) };
+    return { ...top, filledBy: describeTopResource(top, formatScope(config)) };
 
   const parts = Object.entries({
     'of live data': live,
@@ -89,7 +90,7 @@ export function findCause(
   const largest = top && { ...top, usualCause: undefined };
   const sentences = [
     `about ${parts.join(', ')}`,
-    largest && `Largest: ${describeTopResource(largest)}`,
+    largest && `Largest: ${describeTopResource(largest, formatScope(config))}`,
     rewrittenKeys.length > 0 && `Busiest keys: ${formatKeys(rewrittenKeys)}`,
   ];
   return {

@@ -2,6 +2,7 @@ import { listGroups, type UsageSummary } from '../../bolt/usage/usage.ts';
 import type { ClusterStatus } from '../../etcd/types.ts';
 import { isKubeApiserverCompacting } from '../../run/plan/compact.ts';
 import type { FullestMember } from '../../run/plan/quota.ts';
+import { getFullAt, type Pace } from '../decide/pace.ts';
 import type { Census } from '../observe/census.ts';
 import { getMeanBytes, type PastBackup, type Space } from './space.ts';
 
@@ -9,7 +10,7 @@ import { getMeanBytes, type PastBackup, type Space } from './space.ts';
 export interface Growth {
   /** The change of the bytes in use, without the history that kube-apiserver compacts. */
   growthBytes?: number | undefined;
-  /** The time until the quota is reached at that rate. */
+  /** The time until the quota is reached at that rate, or at the probes' pace. */
   secondsUntilQuota?: number | undefined;
 }
 
@@ -32,6 +33,29 @@ export function measureGrowth({ cluster, fullest, census, space, past, now }: Me
   // Free pages are used before the file grows.
   const room = Math.max(0, quotaBytes - status.dbSizeInUse);
   return { growthBytes, secondsUntilQuota: pace > 0 ? Math.round(room / pace) : undefined };
+}
+
+/** A pace of some seconds says nothing about a longer time than this. */
+const PACE_HOLDS_SECONDS = 3600;
+/** The history of a steady file takes longer than this to reach the quota, and kube-apiserver compacts it before. */
+const STEADY_SECONDS = 120;
+
+/** Corrects the time until the quota: the average since the last backup hides a flood that has just begun. */
+export function applyPaces(
+  growth: Growth,
+  paces: readonly Pace[],
+  cluster: ClusterStatus,
+  now: number,
+): Growth {
+  const { growthBytes = 0, secondsUntilQuota: average = Infinity } = growth;
+  const seconds = Math.round(Math.max(0, Math.min(...paces.map(getFullAt)) - now) / 1000);
+  const isFileGrowing = paces.some((pace) => pace.kind === 'filling' && pace.isFileGrowing);
+  const maySettle = isKubeApiserverCompacting(cluster) && !isFileGrowing;
+  if (seconds < (maySettle ? STEADY_SECONDS : PACE_HOLDS_SECONDS))
+    return { ...growth, secondsUntilQuota: seconds };
+  const isInDoubt = average > 2 * seconds || paces.at(-1)?.kind === 'unknown';
+  // The metric of a database that has not grown would say "never".
+  return isInDoubt ? { ...(growthBytes > 0 && { growthBytes }) } : growth;
 }
 
 const estimateDeletedBytes = (usage: UsageSummary, { byGroup }: Census): number =>

@@ -55,12 +55,16 @@ export async function findTopResource(
   return { resource, namespace, count, growth, usualCause: findUsualCause(resource) };
 }
 
-/** What fills the database. */
-export function describeTopResource({ resource, namespace, count, growth, ...more }: TopResource): string {
+/** What fills the database. @param scope the result of `formatScope` */
+export function describeTopResource(
+  { resource, namespace, count, growth, ...more }: TopResource,
+  scope: string,
+): string {
   const { growthBytes = 0, secondsUntilQuota, usualCause: cause } = more;
   const facts = [
     `${count} ${more.prefix === undefined ? '' : 'keys with the prefix '}${resource}${namespace === undefined ? '' : `, most of them in the namespace ${namespace}`}`,
-    growth !== undefined && `${Math.abs(growth)} ${growth < 0 ? 'fewer' : 'more'} than in the last backup`,
+    growth !== undefined &&
+      `${Math.abs(growth)} ${growth < 0 ? 'fewer' : 'more'} than in the last backup${scope}`,
     growthBytes > 0 && `${formatBytes(growthBytes)} more in use since then`,
     secondsUntilQuota !== undefined && `the quota is reached in about ${formatDuration(secondsUntilQuota)}`,
     cause !== undefined && `usual cause: ${cause}`,

@@ -36,13 +36,15 @@ const WARNING_METRICS: readonly Metric<WarningFigures>[] = [
   },
   {
     name: 'guard_filling_objects_growth',
-    help: 'Increase in that object count since the last backup.',
+    help: 'Increase in that object count since the last backup that the check can see.',
     values: ({ growth, ...figures }) => [[growth, toLabels(figures)]],
   },
   {
     name: 'guard_quota_exhaustion_seconds',
-    help: 'Time until the quota is reached at the growth rate since the last backup; +Inf without growth, absent if unknown.',
-    values: ({ secondsUntilQuota, growthBytes = NaN }) => [[growthBytes <= 0 ? Infinity : secondsUntilQuota]],
+    help: 'Time until the quota is reached at the current pace; +Inf without growth, absent if unknown.',
+    values: ({ secondsUntilQuota, growthBytes = NaN }) => [
+      [secondsUntilQuota ?? (growthBytes <= 0 ? Infinity : undefined)],
+    ],
   },
 ];
 

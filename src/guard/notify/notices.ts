@@ -78,7 +78,8 @@ export async function toRescueNotice(report: Report, config: Config, start: Resc
   const isStillFull = (wasFull || hasMetNoSpace(report)) && exitCode === EXIT.partial && !isDisarmed;
   const lost = suspectedLosses.flatMap(({ backup, reason }) => (reason === undefined ? [] : backup));
   const staysNearlyFull = report.warningCodes.filter((code) => code === 'quota-nearly-full');
-  const level = wasFull ? 'nospace' : toLevel(start.usage);
+  const { isWriteLoop } = config.compaction;
+  const level = wasFull ? 'nospace' : isWriteLoop ? 'write-loop' : toLevel(start.usage);
   const key =
     isStillFull && lost.length === 0
       ? 'still-full'
@@ -86,7 +87,8 @@ export async function toRescueNotice(report: Report, config: Config, start: Resc
   // etcd has no record of a run without a backup, so each check would take it for the first of its outage.
   const isRecorded = exitCode === EXIT.ok || exitCode === EXIT.partial;
   const isOutageStart = wasFull ? start.isNewOutage && isRecorded : hasMetNoSpace(report);
-  const why = wasFull ? 'etcd was full (NOSPACE)' : 'etcd was nearly full';
+  const nearlyFull = isWriteLoop ? 'A write loop was about to fill etcd' : 'etcd was nearly full';
+  const why = wasFull ? 'etcd was full (NOSPACE)' : nearlyFull;
   return {
     key,
     isNew: isDisarmed ? wasFull && !start.isNewOutage : isOutageStart,

@@ -1,18 +1,24 @@
 import { isComplete, readCatalog } from '../../backup/catalog.ts';
+import { findLastRescue } from '../../backup/last-rescue.ts';
+import type { NodeRecord } from '../../backup/loss/formats.ts';
 import type { Manifest } from '../../backup/manifest.ts';
 import { validateNewestFirst } from '../../backup/validate.ts';
 import type { Config } from '../../config/config.ts';
 import { Failure, formatError } from '../../errors.ts';
 import { discover } from '../../etcd/cluster/discover.ts';
 import { inspect } from '../../etcd/cluster/inspect.ts';
+import { ignoreEtcdError } from '../../etcd/errors.ts';
 import { formatMember } from '../../etcd/types.ts';
 import type { Log } from '../../log.ts';
+import { readOwnRecords } from '../../run/knowledge.ts';
 import { findFullestMember, formatQuotaUsage, type FullestMember } from '../../run/plan/quota.ts';
 import { addTimeline } from '../../run/timeline.ts';
 import { openStore } from '../../storage/open.ts';
+import { measurePace, type Sizes, USUAL_BACKUP_SPEED } from '../decide/pace.ts';
 import { explainBelowThreshold, hasPassedDefragUsage, type RescueDecision } from '../decide/rescue.ts';
 import type { PastBackup } from '../estimate/space.ts';
 import { examineMember } from './examine.ts';
+import { readSizes, SOON_MS, watchForLoop } from './write-loop.ts';
 import type { WarningFigures } from '../notify/metrics.ts';
 import type { SteadyFacts } from '../decide/steady.ts';
 
@@ -20,7 +26,8 @@ import type { SteadyFacts } from '../decide/steady.ts';
 const STORE_TIMEOUT_MS = 30_000;
 
 /** The decision, with a reason that has the current usage. `quiet`: the usage has fallen since the probe. */
-export interface RescueAssessment extends Pick<RescueDecision, 'lacksGain' | 'reassessUsage'> {
+export interface RescueAssessment
+  extends Pick<RescueDecision, 'lacksGain' | 'reassessUsage' | 'withheldFor'> {
   kind: RescueDecision['kind'] | 'quiet';
   reason: string;
   /** What fills the database, if that is known. */
@@ -29,6 +36,8 @@ export interface RescueAssessment extends Pick<RescueDecision, 'lacksGain' | 're
   nextStep?: string | undefined;
   isWriteLoop?: boolean | undefined;
   warning?: WarningFigures;
+  /** Bytes per millisecond. */
+  backupSpeed?: number | undefined;
 }
 
 /**
@@ -38,7 +47,7 @@ export interface RescueAssessment extends Pick<RescueDecision, 'lacksGain' | 're
  */
 export async function assessRescue(
   config: Config,
-  seen: Pick<SteadyFacts, 'fullest' | 'grownUsage'>,
+  seen: Pick<SteadyFacts, 'fullest' | 'grownUsage'> & { probes: Sizes[]; canStopLoop: boolean },
   log: Log,
   signal: AbortSignal,
 ): Promise<RescueAssessment> {
@@ -53,14 +62,20 @@ export async function assessRescue(
   const now = new Date();
   const since = new Date(now.getTime() - config.guard.minPauseMs);
   const limited = AbortSignal.any([signal, AbortSignal.timeout(STORE_TIMEOUT_MS)]);
-  const { newest, lastRescue } = await readLastRescue(config, client.id, since, fullest, limited).catch(
-    (error: unknown): LastRescue => {
-      signal.throwIfAborted();
-      // A store that does not respond is no reason to leave a full cluster alone.
-      log.warn({ reason: formatError(error) }, 'earlier backups not read');
-      return { newest: undefined, lastRescue: undefined };
-    },
-  );
+  const records = await readOwnRecords({ client, cluster, config, signal }).catch(ignoreEtcdError);
+  const { newest, lastRescue, lastLoop, backupSpeed } = await readLastRescue(
+    config,
+    client.id,
+    since,
+    fullest,
+    limited,
+    records,
+  ).catch((error: unknown): LastRescue => {
+    signal.throwIfAborted();
+    // A store that does not respond is no reason to leave a full cluster alone.
+    log.warn({ reason: formatError(error) }, 'earlier backups not read');
+    return { newest: undefined, lastRescue: undefined };
+  });
   const connection = client.connections.get(fullest.member.id);
   if (connection === undefined)
     throw new Failure(
@@ -76,15 +91,21 @@ export async function assessRescue(
     config,
     past: newest,
     sinceRescueMs: lastRescue && now.getTime() - lastRescue.getTime(),
+    sinceLoopMs: lastLoop && now.getTime() - lastLoop.getTime(),
     now,
+    isLooping: seen.canStopLoop ? () => watchForLoop(client, cluster, config, SOON_MS) : undefined,
+    async readPaces() {
+      const sizes = await readSizes(client, cluster, config);
+      return seen.probes.map((probe) => measurePace(probe, sizes));
+    },
     onError(error, leftOut) {
       signal.throwIfAborted();
       log.warn({ reason: formatError(error), leftOut }, 'keys not examined');
     },
   });
-  if (decision.kind === 'run' || decision.kind === 'compact') return decision;
+  if (decision.kind === 'run' || decision.kind === 'compact') return { ...decision, backupSpeed };
   const reason = `${formatQuotaUsage(fullest)}; ${decision.reason}`;
-  if (decision.kind === 'pause') return { kind: 'pause', reason };
+  if (decision.kind === 'pause') return { kind: 'pause', reason, backupSpeed };
 
   const { isWriteLoop, ...fields } = cause ?? {};
   log.warn(
@@ -94,13 +115,24 @@ export async function assessRescue(
       : 'a database is nearly full, and the guard starts no run',
   );
   const warning = { member: fullest.member.name || fullest.member.id, usage: fullest.usage, ...cause };
-  return { ...decision, reason, warning, filledBy: cause?.filledBy, nextStep: cause?.nextStep, isWriteLoop };
+  return {
+    ...decision,
+    reason,
+    warning,
+    filledBy: cause?.filledBy,
+    nextStep: cause?.nextStep,
+    isWriteLoop,
+    backupSpeed,
+  };
 }
 
 interface LastRescue {
   newest: PastBackup | undefined;
   /** When the last rescue that counts for GUARD_MIN_PAUSE made its backup. */
   lastRescue: Date | undefined;
+  /** When the last rescue of any node began, if it has stopped a write loop. */
+  lastLoop?: Date;
+  backupSpeed?: number;
 }
 
 /** The most manifests to read. Each costs a request. */
@@ -116,6 +148,7 @@ export async function readLastRescue(
   since: Date,
   { usage, quotaBytes }: FullestMember,
   signal: AbortSignal,
+  records: readonly NodeRecord[] = [],
 ): Promise<LastRescue> {
   const { backup, clusterName } = config;
   const past: LastRescue = { newest: undefined, lastRescue: undefined };
@@ -124,13 +157,20 @@ export async function readLastRescue(
   const store = await openStore(backup.store, cluster, signal);
   const now = new Date().getTime();
   const entries = (await readCatalog(store)).filter(isComplete);
+  const repository = { store, cluster, clusterId };
+  const latest = await findLastRescue(repository, entries.slice(0, MAX_READ), records, {
+    since: since.getTime(),
+    now,
+  });
+  if (latest?.cause === 'write-loop') past.lastLoop = new Date(latest.startedAt);
   let read = 0;
   let rescues = 0;
-  for await (const validated of validateNewestFirst({ store, cluster, clusterId }, entries, now)) {
+  for await (const validated of validateNewestFirst(repository, entries, now)) {
     if (validated.ok || validated.fault !== 'ahead') read += 1;
     const isOld = validated.entry.at < since;
     if (validated.ok) {
       past.newest ??= toPastBackup(validated.manifest);
+      past.backupSpeed ??= computeSpeed(validated.manifest);
       const { rescue, raw, finishedAt } = validated.manifest;
       if (rescue) rescues += 1;
       // A rescue from below DEFRAG_QUOTA_USAGE does not count for GUARD_MIN_PAUSE. Only the newest rescue gets this exception,
@@ -142,6 +182,10 @@ export async function readLastRescue(
   }
   return past;
 }
+
+/** The time of a small backup is mostly overhead, so it counts as one that usually takes a second. */
+const computeSpeed = ({ raw, startedAt, finishedAt }: Manifest): number =>
+  Math.max(raw.size, 1000 * USUAL_BACKUP_SPEED) / Math.max(1, Date.parse(finishedAt) - Date.parse(startedAt));
 
 const toPastBackup = ({
   name,

@@ -9,9 +9,10 @@ import { createPlan, type Plan } from '../../run/plan/plan.ts';
 import { OWN_PREFIX } from '../../util/etcd-keys.ts';
 import { type Cause, findCause } from '../estimate/cause.ts';
 import { takeCensus } from './census.ts';
-import { decideRescue, type Estimate, type RescueDecision } from '../decide/rescue.ts';
+import type { Pace } from '../decide/pace.ts';
+import { decideDuringLoop, decideRescue, type Estimate, type RescueDecision } from '../decide/rescue.ts';
 import { estimateSpace, type PastBackup, type Revisions } from '../estimate/space.ts';
-import { measureGrowth } from '../estimate/growth.ts';
+import { applyPaces, measureGrowth } from '../estimate/growth.ts';
 import { estimatePackingGain, estimateRefilledBytes, isCleanedUp } from '../estimate/refill.ts';
 import { sampleKeys } from './sample.ts';
 import type { SteadyFacts } from '../decide/steady.ts';
@@ -24,6 +25,11 @@ interface Examination extends SteadyFacts {
   config: Config;
   past: PastBackup | undefined;
   sinceRescueMs?: number | undefined;
+  sinceLoopMs?: number | undefined;
+  /** Whether a write loop will fill etcd soon. */
+  isLooping?: (() => Promise<boolean>) | undefined;
+  /** The paces from the last probes until now. */
+  readPaces?: () => Promise<Pace[]>;
   /** Gets whatever fails, or does not fit into the limits. The decision is then made without that part. */
   onError: (error: unknown, leftOut: string) => undefined;
 }
@@ -46,19 +52,24 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   const plan = createPlan(cluster, config);
   const disabledDefrag = explainDisabledDefrag(cluster, config)?.reason;
   const packingGain = estimatePackingGain(status, cluster, past);
-  const decide = (estimate: Estimate): RescueDecision =>
-    decideRescue(cluster, config, plan.problems, {
+  let looping: Promise<boolean> | undefined;
+  async function decide(estimate: Estimate): Promise<RescueDecision> {
+    const decided = decideRescue(cluster, config, plan.problems, {
       fullest,
       grownUsage,
       estimate: { ...estimate, packingGain },
       now,
       sinceRescueMs,
+      sinceLoopMs: examination.sinceLoopMs,
       isUnchanged,
       disabledDefrag,
     });
+    const isReplaced = decided.kind === 'run' && (await (looping ??= examination.isLooping?.()));
+    return isReplaced ? decideDuringLoop(fullest, estimate, config) : decided;
+  }
   const free = Math.max(0, status.dbSize - status.dbSizeInUse);
   const refilledBytes = estimateRefilledBytes(status, cluster, past, config);
-  const unsampled = decide({ bytes: free, refilledBytes, includesHistory: true, basis: FREE_PAGES });
+  const unsampled = await decide({ bytes: free, refilledBytes, includesHistory: true, basis: FREE_PAGES });
   if (unsampled.kind !== 'warn') return unsampled;
 
   const revisions = planRevisions(cluster, plan);
@@ -81,7 +92,7 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   const keepsAll = revisions.target === revisions.compactRevision;
   // A run on a guess is worth it once, because its backup measures the history. Without backups, every check would guess again.
   const mayGuess = config.backup.enabled;
-  const decision = decide({
+  const decision = await decide({
     bytes: mayGuess ? space.reclaimable : space.sampledReclaimable,
     historyBytes: space.overwritten + space.deleted + (mayGuess ? space.unexplained : 0),
     refilledBytes: census && isCleanedUp(census, revisions, past, config) ? 0 : refilledBytes,
@@ -93,8 +104,10 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   if (decision.kind !== 'warn') return decision;
 
   const top = census && (await findTopResource(census, space, sample, past));
-  const growth = census && measureGrowth({ cluster, fullest, census, space, past, now });
-  const cause = findCause(space, top, growth ?? {}, { ...config, isKubernetes });
+  const paces = (await examination.readPaces?.()) ?? [];
+  const sinceBackup = census && measureGrowth({ cluster, fullest, census, space, past, now });
+  const growth = applyPaces(sinceBackup ?? {}, paces, cluster, performance.now());
+  const cause = findCause(space, top, growth, { ...config, isKubernetes });
   if (decision.fallbackStep !== undefined) cause.nextStep ??= decision.fallbackStep;
   if (decision.nextStep !== undefined)
     cause.nextStep = cause.isWriteLoop ? `${decision.nextStep} ${cause.nextStep}` : decision.nextStep;

@@ -18,9 +18,13 @@ import {
 export interface Window {
   /** The number of revisions to keep. */
   window: number;
-  /** What decided the window: a variable, kube-apiserver, or the alarm. */
-  windowFrom: 'COMPACTION_RETENTION' | 'kube-apiserver' | 'DEFRAG_QUOTA_USAGE' | 'NOSPACE';
+  /** What decided the window: a variable, kube-apiserver, the alarm, or the guard's expectation of it. */
+  windowFrom: 'COMPACTION_RETENTION' | 'kube-apiserver' | 'DEFRAG_QUOTA_USAGE' | FullCause;
 }
+
+type FullCause = 'NOSPACE' | 'write-loop';
+
+const getFullCause = (cluster: ClusterStatus): FullCause => (isAtNoSpace(cluster) ? 'NOSPACE' : 'write-loop');
 
 /** The window in the report. It has times if COMPACTION_RETENTION is a duration. */
 export interface ReportedWindow extends Window {
@@ -103,9 +107,10 @@ export const KEEPS_HISTORY =
 export const canCompactionWait = (cluster: ClusterStatus, policy: Policy, isRescue: boolean): boolean =>
   !isQuotaAtRisk(cluster, policy) && !(isRescue && isNearlyFull(cluster, policy));
 
-/** Whether NOSPACE is active, or the bytes in use have reached DEFRAG_QUOTA_USAGE. */
+/** Whether NOSPACE is active or near, or the bytes in use have reached DEFRAG_QUOTA_USAGE. */
 const isQuotaAtRisk = (cluster: ClusterStatus, policy: Policy): boolean =>
   isAtNoSpace(cluster) ||
+  policy.compaction.isWriteLoop === true ||
   getVoters(cluster).some((member) => {
     const quota = getQuota(member, cluster, policy);
     return (
@@ -124,11 +129,11 @@ const FULL_WINDOW = 100;
 
 /**
  * `COMPACTION_RETENTION`, or less if a database is full or nearly full; but at least what kube-apiserver keeps (one of its
- * compaction intervals), unless etcd refuses writes.
+ * compaction intervals), unless etcd refuses writes, or is about to.
  */
 export function computeWindow(cluster: ClusterStatus, policy: Policy): Window {
   const fullness = getFullness(cluster, policy);
-  const own = computeOwnWindow(fullness, countRetainedRevisions(cluster, policy));
+  const own = computeOwnWindow(cluster, fullness, countRetainedRevisions(cluster, policy));
   const kept = getKubeApiserverWindow(cluster);
   return fullness !== 'full' && kept > own.window ? { window: kept, windowFrom: 'kube-apiserver' } : own;
 }
@@ -142,24 +147,24 @@ function countRetainedRevisions(
   return revision - (findExpiredMark(timeline, retention.ms)?.revision ?? 0);
 }
 
-function computeOwnWindow(fullness: Fullness, retention: number): Window {
-  if (fullness === 'full' && retention > FULL_WINDOW) return { window: FULL_WINDOW, windowFrom: 'NOSPACE' };
+function computeOwnWindow(cluster: ClusterStatus, fullness: Fullness, retention: number): Window {
+  if (fullness === 'full' && retention > FULL_WINDOW)
+    return { window: FULL_WINDOW, windowFrom: getFullCause(cluster) };
   if (fullness === 'nearly-full' && retention > NEARLY_FULL_WINDOW)
     return { window: NEARLY_FULL_WINDOW, windowFrom: 'DEFRAG_QUOTA_USAGE' };
   return { window: retention, windowFrom: 'COMPACTION_RETENTION' };
 }
 
-/** At NOSPACE these windows are tried in turn while there is no room: a few revisions of a large value can fill a quota. */
-export const SHORTER_WINDOWS: readonly Window[] = [
-  { window: 10, windowFrom: 'NOSPACE' },
-  { window: 0, windowFrom: 'NOSPACE' },
-];
 /** There is room if at most this part of the quota is in use. */
 const ROOMY_USAGE = 0.5;
 
-/** Whether the compaction may go on with `SHORTER_WINDOWS`. A large write can raise NOSPACE well below the quota. */
-export const mayShrinkWindow = (cluster: ClusterStatus, policy: Policy): boolean =>
-  isAtNoSpace(cluster) && getFullness(cluster, policy) !== 'has-room';
+/** The windows that are tried in turn while a full etcd has no room: a few revisions of a large value can fill a quota. */
+export function listShorterWindows(cluster: ClusterStatus, policy: Policy): Window[] {
+  const fullness = getFullness(cluster, policy);
+  // A large write can raise NOSPACE well below the quota.
+  const isFull = fullness === 'full' || (fullness === 'nearly-full' && isAtNoSpace(cluster));
+  return isFull ? [10, 0].map((window) => ({ window, windowFrom: getFullCause(cluster) })) : [];
+}
 
 /** Whether a defragmentation would leave room on every voting member. At NOSPACE a file is about as large as its quota. */
 export const hasRoom = (cluster: ClusterStatus, policy: Policy): boolean =>
@@ -171,19 +176,20 @@ export const hasRoom = (cluster: ClusterStatus, policy: Policy): boolean =>
     );
   });
 
-export const explainShrunkWindow = (planned: number, window: number): string =>
-  `with ${pluralize(planned, 'revision')}, more than half of the quota remained in use (NOSPACE), so the compaction keeps ${window}. ` +
+export const explainShrunkWindow = (planned: number, { window, windowFrom }: Window): string =>
+  `with ${pluralize(planned, 'revision')}, more than half of the quota remained in use (${windowFrom}), so the compaction keeps ${window}. ` +
   'The backup contains the history';
 
 /** How full the fullest voting member is, as far as that shortens the window. */
 type Fullness = 'full' | 'nearly-full' | 'has-room';
 
 /** Without a backup, the history would be lost. */
-const allowsShortening = ({ backup, compaction }: Policy): boolean =>
+export const allowsShortening = ({ backup, compaction }: Policy): boolean =>
   compaction.shortenWhenFull && backup.enabled;
 
 function getFullness(cluster: ClusterStatus, policy: Policy): Fullness {
   if (!allowsShortening(policy)) return 'has-room';
+  if (policy.compaction.isWriteLoop) return 'full';
   const databases = getVoters(cluster).flatMap((member) =>
     member.status
       ? [{ id: member.id, dbSize: member.status.dbSize, quota: getQuota(member, cluster, policy) }]
@@ -238,8 +244,9 @@ export function listCompactionWarnings(cluster: ClusterStatus, policy: Policy): 
   const kept = getKubeApiserverWindow(cluster);
   const { window, windowFrom } = computeWindow(cluster, policy);
   if (getFullness(cluster, policy) === 'full') {
-    const isShorter = windowFrom === 'NOSPACE' || kept > window || cluster.compactRevKey.kind === 'unknown';
-    return isShorter ? [withCode('retention-adjusted', explainRelist(window))] : [];
+    const isShorter =
+      windowFrom === getFullCause(cluster) || kept > window || cluster.compactRevKey.kind === 'unknown';
+    return isShorter ? [withCode('retention-adjusted', explainRelist(cluster, window))] : [];
   }
   const isDuration = typeof retention !== 'number';
   const own = countRetainedRevisions(cluster, policy);
@@ -261,6 +268,6 @@ const explainShortenedDuration = (window: number, retentionMs: number): string =
   `a database has reached DEFRAG_QUOTA_USAGE, so the compaction keeps ${pluralize(window, 'revision')}, which may be less than ` +
   `COMPACTION_RETENTION (${formatRetention(retentionMs)}). The backup contains the history`;
 
-const explainRelist = (window: number): string =>
-  `a database is full (NOSPACE), so the compaction keeps at most ${pluralize(window, 'revision')}. Clients that watch from an older ` +
-  'revision must list everything again';
+const explainRelist = (cluster: ClusterStatus, window: number): string =>
+  `${isAtNoSpace(cluster) ? 'a database is full (NOSPACE)' : 'history is about to fill a database'}, so the compaction keeps at most ` +
+  `${pluralize(window, 'revision')}. Clients that watch from an older revision must list everything again`;

@@ -45,12 +45,16 @@ export function decideDefragmentation(
         'To only back up and compact, set DEFRAG_ENABLED=false: the database file then never shrinks',
     );
   }
-  if (defrag.isWithheld && !isAtNoSpace(cluster)) return skip('step-not-needed', WITHHELD);
+  if (defrag.withheldFor && !isAtNoSpace(cluster))
+    return skip('step-not-needed', WITHHELD[defrag.withheldFor]);
   const outage = alone ? '. The only voting member is unavailable during defragmentation' : '';
   return proceed(`members that reach a threshold after the compaction, one at a time${outage}`);
 }
 
-export const WITHHELD = 'no second defragmentation within 24 hours, because new writes reuse the freed pages';
+export const WITHHELD = {
+  'steady-file': 'no second defragmentation within 24 hours, because new writes reuse the freed pages',
+  'write-loop': 'no defragmentation, because a write loop reuses the freed pages',
+};
 
 /**
  * Why an upgrade or a downgrade is, or may be, in progress. A defragmentation could then coincide with another member's restart.

@@ -6,7 +6,7 @@ import {
   type Member,
 } from '../../etcd/types.ts';
 import { formatPercent } from '../../util/format.ts';
-import { hasRoom, mayShrinkWindow } from './compact.ts';
+import { hasRoom, listShorterWindows } from './compact.ts';
 import { type Decision, isRefused, type Policy, proceed, refuse, skip } from './decision.ts';
 import { decideMembers, joinRefusals, listUndecided, NO_THRESHOLD } from './defragment.ts';
 import { computeWorstSize } from './expected-size.ts';
@@ -59,7 +59,11 @@ function predictCompaction(cluster: ClusterStatus, plan: Plan, policy: Policy): 
   const { revision, compactRevision = 0 } = cluster;
   const isCompacted = plan.compactTarget !== undefined && plan.compactTarget <= compactRevision;
   if (compact.do && !isCompacted) return compact;
-  if (mayShrinkWindow(cluster, policy) && !hasRoom(cluster, policy) && revision > compactRevision)
+  if (
+    listShorterWindows(cluster, policy).length > 0 &&
+    !hasRoom(cluster, policy) &&
+    revision > compactRevision
+  )
     return proceed('NOSPACE is active, so it keeps fewer revisions until half of the quota is free');
   return isCompacted
     ? skip('step-not-needed', `nothing new: revision ${plan.compactTarget} was already compacted`)

@@ -24,12 +24,16 @@ export function getQuota(member: Member, cluster: Quotas, { quotaBytes }: QuotaS
   return cluster.quotas[member.id] ?? { kind: 'assumed', bytes: DEFAULT_QUOTA_BYTES };
 }
 
-/** From this part of its quota, a file is nearly full. */
+/** By default, a file is nearly full from this part of its quota. */
 export const NEARLY_FULL_USAGE = 0.8;
-/** At NOSPACE, a run tries to get every file below this part of its quota. Every run warns of a file that stays above it. */
+/** At NOSPACE, a run tries to get every file below this part of its quota. */
 export const TARGET_USAGE = 0.9;
 /** From this part of a quota, the next few writes raise NOSPACE. So it is not disarmed, and no defragmentation may grow a file that far. */
 export const MAX_USAGE = 0.98;
+
+/** Whether a run, `status` and `check` warn of a file. They do if the guard does, unless its threshold is 0, which means any size. */
+export const needsWarning = ({ usage }: FullestMember, { guard }: Pick<Config, 'guard'>): boolean =>
+  usage >= Math.min(guard.quotaUsage || NEARLY_FULL_USAGE, TARGET_USAGE);
 
 /** Whether a size is known to be at least this part of the quota. */
 export const reachesUsage = (bytes: number, quota: Quota, usage: number): boolean =>

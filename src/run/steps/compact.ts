@@ -29,8 +29,7 @@ import {
   hasRoom,
   KEEPS_HISTORY,
   listCompactionWarnings,
-  mayShrinkWindow,
-  SHORTER_WINDOWS,
+  listShorterWindows,
   toReportedWindow,
 } from '../plan/compact.ts';
 import { skip } from '../plan/decision.ts';
@@ -38,8 +37,8 @@ import type { StepResult } from '../plan/steps.ts';
 
 /**
  * Compacts to the current revision minus the window, on every voting member. The call waits only for the member that
- * receives it, and a defragmentation cannot free what a member has not deleted yet. At NOSPACE the window shrinks until there
- * is room.
+ * receives it, and a defragmentation cannot free what a member has not deleted yet. If etcd is full, the window shrinks until
+ * there is room.
  * @throws Failure `step`; `refused` if the lock belongs to another run, or the cluster has changed
  */
 export async function compact(run: Run, gate: Gate, losses: LossDecision | undefined): Promise<StepResult> {
@@ -61,16 +60,15 @@ export async function compact(run: Run, gate: Gate, losses: LossDecision | undef
   // Repeating a compaction only prepares a defragmentation. If the plan expected none, that is not worth streaming the members.
   const isRepeated = (target ?? 0) <= (from ?? 0) && !isCurrent(cluster.hashes);
   let byThisRun = target !== undefined && !isRepeated && (await compactEveryMember(run, gate, target));
-  for (const shorter of SHORTER_WINDOWS) {
+  for (const shorter of listShorterWindows(current, config)) {
     const further = computeTarget(newest, shorter) ?? 0;
     const removesMore = shorter.window < kept.window && further > (from ?? 0);
-    if (!removesMore || !mayShrinkWindow(current, config) || hasRoom(await gate.waitUntilSafe(), config))
-      continue;
+    if (!removesMore || hasRoom(await gate.waitUntilSafe(), config)) continue;
     kept = shorter;
     target = further;
     byThisRun = (await compactEveryMember(run, gate, target)) || byThisRun;
   }
-  if (kept !== planned) recorder.warn('retention-adjusted', explainShrunkWindow(planned.window, kept.window));
+  if (kept !== planned) recorder.warn('retention-adjusted', explainShrunkWindow(planned.window, kept));
   if (target === undefined) {
     recorder.record({ compaction: { ...toReportedWindow(cluster, config, kept, from), from, to: from } });
     return skip('step-not-needed', explainNothingToCompact({ ...cluster, revision: newest }, config, kept));

@@ -8,6 +8,7 @@ import { addHistory, floodUntilFull } from '../../support/etcd/nearly-full.ts';
 import { startNearlyFullMember } from '../../support/etcd/stay.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
 import { hasMessage, isNearlyFullWarning } from '../../support/run/log-lines.ts';
+import { getReport } from '../../support/run/report.ts';
 
 // All sizes are percent of the quota.
 
@@ -108,12 +109,15 @@ describe('a check that stays, on the day of a defragmentation', { concurrency: 3
     assert.ok(backups >= 1 && backups <= 3, `${backups} backups`);
   });
 
-  test('it does not wait for growth if the clock leaves it no time', async () => {
+  test('if the clock leaves it no time, it compacts only a file that grows', async () => {
     await using steady = await startAfterNight(72);
     await steady.write(16);
-    const countReports = async (args: string[]) =>
-      (await runJob(steady.env, { args })).lines.filter(hasMessage('report')).length;
-    assert.deepEqual([await countReports(['guard', '--stay=2s']), await countReports(OVERDUE)], [0, 1]);
+    assert.equal((await runJob(steady.env, { args: OVERDUE })).report, undefined);
+
+    await using job = await startJob(steady.env, { args: OVERDUE.with(2, '--every=15s') });
+    while (!job.lines.some(hasMessage('starting a run'))) await Promise.all([steady.write(0.1), sleep(1000)]);
+    const { compaction } = getReport(await job.finished);
+    assert.notEqual(compaction?.windowFrom, 'write-loop');
   });
 
   for (const live of [20, 40, 60])

@@ -11,6 +11,7 @@ export const fakeCheck = (usage: number, changes: CheckChanges = {}): ProbedResu
     clusterId: 'a',
     at: 0,
     revision: 1,
+    quotaBytes: 100 * 2 ** 20,
     usage,
     inUse: usage,
     isAtNoSpace: usage >= 1,

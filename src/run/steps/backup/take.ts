@@ -5,6 +5,7 @@ import type { Manifest } from '../../../backup/manifest.ts';
 import { type VerifiedBackup, WrongSnapshot } from '../../../backup/verify.ts';
 import { checkAnnouncedSize } from '../../../backup/write.ts';
 import { formatError, ignoreStoreFailure, listMessages } from '../../../errors.ts';
+import { wasAtNoSpace } from '../../../etcd/alarms.ts';
 import type { Connection } from '../../../etcd/client/connection.ts';
 import { countKeys } from '../../../etcd/client/keys.ts';
 import { readStatus, readStatusOnce } from '../../../etcd/client/status.ts';
@@ -207,6 +208,7 @@ function createManifest(
 ): Manifest {
   const { hashes } = cluster;
   const quota = getQuota(member, cluster, config);
+  const earlyCause = config.compaction.isWriteLoop ? 'write-loop' : 'nearly-full';
   return {
     format: 1,
     name,
@@ -234,7 +236,7 @@ function createManifest(
     ...(lock.identity && { lock: lock.identity }),
     ...(config.nodeName !== undefined && { node: config.nodeName }),
     ...(config.backup.hold !== undefined && { hold: config.backup.hold }),
-    ...(isRescue && { rescue: true }),
+    ...(isRescue && { rescue: true, rescueCause: wasAtNoSpace({ cluster }) ? 'nospace' : earlyCause }),
     ...(config.backup.overdueAfterMs !== undefined && { overdueAfterMs: config.backup.overdueAfterMs }),
     ...(hashes.kind === 'mismatch' && {
       oddMembers: Object.keys(hashes.byMember).filter((id) => isOutvoted(hashes, id)),

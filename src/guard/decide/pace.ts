@@ -1,0 +1,32 @@
+/** What the fullest file and its size in use take of the quota, at a time of `performance.now()`. */
+export interface Sizes {
+  at: number;
+  /** 0 without a quota, and undefined if that is unknown. */
+  usage: number | undefined;
+  inUse: number;
+}
+
+/** How the size in use has changed between two probes. */
+export type Pace =
+  | { kind: 'unknown' } // Only another probe can show it.
+  | { kind: 'level' }
+  | { kind: 'filling'; fullAt: number; isFileGrowing: boolean };
+
+/** A compaction or a defragmentation lowers the size in use by more than this part of the quota. */
+const NOISE = 0.001;
+
+export function measurePace(before: Sizes | undefined, { at, usage = 0, inUse }: Sizes): Pace {
+  if (before === undefined || inUse - before.inUse < -NOISE) return { kind: 'unknown' };
+  const growth = inUse - before.inUse;
+  if (growth <= 0) return { kind: 'level' };
+  const isFileGrowing = usage > (before.usage ?? 0);
+  // Writes use free pages first. If the file grows all the same, they are too scattered.
+  const room = 1 - (isFileGrowing ? usage : inUse);
+  return { kind: 'filling', fullAt: at + (room / growth) * (at - before.at), isFileGrowing };
+}
+
+/** When the quota is reached at this pace; `Infinity` if nothing shows that it will be. */
+export const getFullAt = (pace: Pace): number => (pace.kind === 'filling' ? pace.fullAt : Infinity);
+
+/** In bytes per millisecond, if no backup shows the speed: 100 MiB a second. */
+export const USUAL_BACKUP_SPEED = 104_858;
