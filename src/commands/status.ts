@@ -23,7 +23,13 @@ import { mapPlannedSteps, REPORTED_STEPS } from '../run/plan/steps.ts';
 import { getRole } from '../run/facts.ts';
 import { readCluster } from '../run/steps/inspect.ts';
 import { formatBytes, formatPercent } from '../util/format.ts';
-import { chooseVerdict, formatAnswer, isStoreFull, STORE_TIMEOUT_MS } from './status/answer.ts';
+import {
+  chooseVerdict,
+  formatAnswer,
+  isStoreFull,
+  readRecentRescue,
+  STORE_TIMEOUT_MS,
+} from './status/answer.ts';
 
 export const command = defineCommand({
   summary: 'show the members, and what a run would do',
@@ -31,8 +37,8 @@ export const command = defineCommand({
   help: `Reads the same variables as a run. Changes neither etcd nor the store.
 A step shows maybe ("conditional": true in JSON) if it depends on how much space
 the compaction frees, or on the file size that the run measures.
-The last lines show the newest backup, and whether etcd or its backups need an
-action. The backups do not affect the exit code.`,
+The last lines show a rescue of the past day, the newest backup, and whether
+etcd or its backups need an action. The backups do not affect the exit code.`,
   options: { output: OUTPUT },
   flags: ETCD_FLAGS,
   reportsErrorsOnStdout: true,
@@ -46,21 +52,24 @@ action. The backups do not affect the exit code.`,
     const config = loadConfig(env);
     using client = await discover(config.etcd, signal);
     const cluster = await readCluster(config, client, signal, { isReadOnly: true });
-    const [backups, isFull] = await Promise.all([
-      assessBackups({ config, env, client, cluster, signal }, STORE_TIMEOUT_MS),
-      isStoreFull(config, cluster, signal),
+    const target = { config, env, client, cluster, signal };
+    const [backups, isFull, lastRescue] = await Promise.all([
+      assessBackups(target, STORE_TIMEOUT_MS),
+      isStoreFull(target),
+      readRecentRescue(target),
     ]);
     const plan = createPlan(cluster, config);
     const report = buildStatusReport(cluster, plan, config);
     const answer = {
       newestBackup: backups.newest,
+      lastRescue,
       verdict: chooseVerdict(cluster, plan, config, { ...backups, isFull }),
     };
     for (const warning of config.warnings) warn(warning);
     print(
       json
         ? { ...report, ...answer }
-        : `${formatReport(report, cluster, width)}\n${formatAnswer(answer, width)}`,
+        : `${formatReport(report, cluster, width)}\n${formatAnswer(answer, config, width)}`,
     );
     return isHealthy(report) ? EXIT.ok : EXIT.partial;
   },

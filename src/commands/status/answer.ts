@@ -1,42 +1,56 @@
-import { type BackupState, formatNewest, type NewestBackup } from '../../check/backups.ts';
+import { readCatalog } from '../../backup/catalog.ts';
+import { findLastRescue } from '../../backup/last-rescue.ts';
+import { formatProgram } from '../../backup/loss/advice.ts';
+import type { Rescue } from '../../backup/loss/formats.ts';
+import { type BackupState, type BackupTarget, formatNewest, type NewestBackup } from '../../check/backups.ts';
 import { formatRows, formatWithCode } from '../../cli/output.ts';
 import type { Code } from '../../codes.ts';
 import type { Config } from '../../config/config.ts';
 import { ignoreStoreFailure } from '../../errors.ts';
+import { ignoreEtcdError } from '../../etcd/errors.ts';
 import type { ClusterStatus } from '../../etcd/types.ts';
+import { toRepository } from '../../run/context.ts';
+import { readOwnRecords } from '../../run/knowledge.ts';
 import { listAllWarnings, type Plan } from '../../run/plan/plan.ts';
 import { predictRun } from '../../run/plan/predict.ts';
-import { findFullestMember, formatQuotaUsage, TARGET_USAGE } from '../../run/plan/quota.ts';
+import { findFullestMember, formatQuotaUsage, needsWarning } from '../../run/plan/quota.ts';
 import { predictShortage } from '../../run/space/warn.ts';
 import { openStore } from '../../storage/open.ts';
-import { withAbort } from '../../util/async.ts';
-import { pluralize } from '../../util/format.ts';
+import type { Store } from '../../storage/store.ts';
+import { DAY_MS, withAbort } from '../../util/async.ts';
+import { formatWhen, pluralize } from '../../util/format.ts';
 
-// The last two lines of `status`, which answer an operator's first question.
+// The last lines of `status`, which answer an operator's first question.
 
 /** The members' status must not wait long for a store that is down. */
 export const STORE_TIMEOUT_MS = 5_000;
 
-/** Whether a run expects that its backup does not fit. False if the store does not say. */
-export async function isStoreFull(
-  config: Config,
-  cluster: ClusterStatus,
-  shutdown: AbortSignal,
-): Promise<boolean> {
-  if (!config.backup.enabled || config.backup.store.kind !== 'file') return false;
+/** @returns undefined if backups are off, or the store fails or is slow. `assessBackups` reports that */
+async function tryInStore<T>(
+  { config, cluster, signal: shutdown }: BackupTarget,
+  read: (store: Store) => Promise<T>,
+): Promise<T | undefined> {
+  if (!config.backup.enabled) return undefined;
   const signal = AbortSignal.any([shutdown, AbortSignal.timeout(STORE_TIMEOUT_MS)]);
-  const predict = async (): Promise<string | undefined> =>
-    predictShortage({
-      store: await openStore(config.backup.store, config.clusterName ?? cluster.id, signal),
-      config,
-      cluster,
-    });
-  const shortage = await withAbort(predict(), signal).catch((error: unknown) => {
+  const reading = openStore(config.backup.store, config.clusterName ?? cluster.id, signal).then(read);
+  return withAbort(reading, signal).catch((error: unknown) => {
     shutdown.throwIfAborted();
     return signal.aborted ? undefined : ignoreStoreFailure(error);
   });
-  return shortage !== undefined;
 }
+
+/** Whether a run expects that its backup does not fit. False if the store does not say. */
+export const isStoreFull = async (target: BackupTarget): Promise<boolean> =>
+  target.config.backup.store.kind === 'file' &&
+  (await tryInStore(target, (store) => predictShortage({ ...target, store }))) !== undefined;
+
+/** The last rescue of the past day, on any node. */
+export const readRecentRescue = (target: BackupTarget): Promise<Rescue | undefined> =>
+  tryInStore(target, async (store) => {
+    const records = (await readOwnRecords(target).catch(ignoreEtcdError)) ?? [];
+    const [entries, now] = [await readCatalog(store), new Date().getTime()];
+    return findLastRescue(toRepository({ ...target, store }), entries, records, { since: now - DAY_MS, now });
+  });
 
 interface Verdict {
   needsAction: boolean;
@@ -66,21 +80,41 @@ export function chooseVerdict(
     if (!step.do && step.status === 'refused')
       return act(`a run would refuse the ${name} step (etcd-upkeep help ${step.code})`);
   const fullest = findFullestMember(cluster, config);
-  if (fullest !== undefined && fullest.usage >= TARGET_USAGE)
+  if (fullest !== undefined && needsWarning(fullest, config))
     return act(`${formatQuotaUsage(fullest)}, so start a run, and follow its advice`);
   const warnings = listAllWarnings(plan).length;
   const but = warnings === 0 ? '' : `, but read the ${pluralize(warnings, 'warning')} above`;
   return { needsAction: false, reason: `etcd is healthy${but}` };
 }
 
+const CAUSES = new Map([
+  ['nospace', 'etcd had refused writes (NOSPACE)'],
+  ['write-loop', 'a write loop was about to fill etcd, which still accepted writes'],
+  ['nearly-full', 'etcd was nearly full, and still accepted writes'],
+]);
+
+function describeRescue({ name, startedAt, node, cause = '' }: Rescue, config: Config): string {
+  const where = node === undefined ? '' : `, on the node ${node}`;
+  const why = CAUSES.has(cause) ? `: ${CAUSES.get(cause)}` : '';
+  return `${formatWhen(startedAt)}${where}${why}. See what filled it with ${formatProgram(config)} usage ${name}`;
+}
+
+interface Answer {
+  newestBackup: NewestBackup;
+  lastRescue: Rescue | undefined;
+  verdict: Verdict;
+}
+
 export function formatAnswer(
-  { newestBackup: backup, verdict }: { newestBackup: NewestBackup; verdict: Verdict },
+  { newestBackup, lastRescue, verdict }: Answer,
+  config: Config,
   width?: number,
 ): string {
   const action = verdict.needsAction ? 'Action needed' : 'No action needed';
   return formatRows(
     [
-      [`Newest backup: ${formatNewest(backup)}`],
+      ...(lastRescue ? [[`Last rescue: ${describeRescue(lastRescue, config)}`]] : []),
+      [`Newest backup: ${formatNewest(newestBackup)}`],
       [`${action}: ${formatWithCode(verdict.reason, verdict.code)}`],
     ],
     width,

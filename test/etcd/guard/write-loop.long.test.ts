@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { startLoopCluster } from '../../support/etcd/write-loop.ts';
+import { runJson } from '../../support/process/run-command.ts';
+import { runJob } from '../../support/process/run-job.ts';
+import { isNearlyFullWarning } from '../../support/run/log-lines.ts';
+import { getReport } from '../../support/run/report.ts';
+
+// All sizes are percent of the quota.
+
+describe('a write loop', { concurrency: 2 }, () => {
+  for (const size of [1, 3] as const)
+    test(`on ${size} members, it is stopped again and again without a refused write, a pause or a larger file`, async () => {
+      await using etcd = await startLoopCluster({ size });
+      let peak = 0;
+      const { refused, pauses, reports } = await etcd.watch({
+        perMinute: 25,
+        until(inUse, runs) {
+          peak = Math.max(peak, inUse);
+          return runs === 4;
+        },
+      });
+      assert.deepEqual(
+        [refused, pauses, new Set(reports.map(({ exitCode }) => exitCode))],
+        [0, 0, new Set([0])],
+      );
+      assert.ok((await etcd.readSizes()).file < 97 && peak > 85, `${peak}`);
+      assert.ok(etcd.hook.take().length <= 4);
+    });
+
+  test('one that stops at 88 keeps its window', async () => {
+    await using etcd = await startLoopCluster({ size: 3 });
+    let stoppedAt = Infinity;
+    const loop = etcd
+      .write({ perMinute: 11, until: (inUse) => inUse >= 88 })
+      .then(() => (stoppedAt = Date.now()));
+    const { reports } = await etcd.watch({ perMinute: 0, until: () => Date.now() > stoppedAt + 45_000 });
+    await loop;
+    assert.doesNotMatch(JSON.stringify(reports), /"windowFrom":"(write-loop|NOSPACE)/);
+  });
+
+  for (const [what, isLive, settings] of [
+    ['of live data', true, {}],
+    ['with COMPACTION_SHORTEN_WHEN_FULL=false', false, { COMPACTION_SHORTEN_WHEN_FULL: 'false' }],
+    ['with COMPACTION_ENABLED=false', false, { COMPACTION_ENABLED: 'false' }],
+    ['with backups off', false, { BACKUP_ENABLED: 'false', BACKUP_SKIP_CONFIRMED: 'true' }],
+  ] as const)
+    test(`one ${what} gets no run before NOSPACE`, async () => {
+      await using etcd = await startLoopCluster();
+      const { lines } = await etcd.watch({ perMinute: 25, isLive, until: (_, runs) => runs > 0 }, settings);
+      assert.match(String(lines.find(({ msg }) => msg === 'starting a run')?.reason), /NOSPACE/);
+    });
+
+  test('if its backup fails, nothing is compacted', async () => {
+    await using etcd = await startLoopCluster();
+    const { reports } = await etcd.watch(
+      { perMinute: 25, until: (_, runs) => runs > 0 },
+      { BACKUP_STORE: '/dev/null/store' },
+    );
+    assert.partialDeepStrictEqual(reports, [{ exitCode: 4 }]);
+    assert.ok((await etcd.readSizes()).inUse > 80);
+  });
+
+  test('status shows a rescue at NOSPACE', async () => {
+    await using etcd = await startLoopCluster();
+    const end = Date.now() + 5000;
+    assert.ok((await etcd.write({ perMinute: 600, until: () => Date.now() > end })) > 0);
+    assert.equal((await runJob(etcd.env, { args: ['guard'] })).code, 0);
+    assert.partialDeepStrictEqual(await runJson(['status'], etcd.env), {
+      lastRescue: { cause: 'nospace' },
+      verdict: { needsAction: false },
+    });
+  });
+});
+
+test('the guard, a run, status and check agree on whether etcd is nearly full', async () => {
+  await using etcd = await startLoopCluster({ live: 78, file: 86 });
+  for (const [GUARD_QUOTA_USAGE, isNearlyFull] of [
+    ['', true],
+    ['0.6', true],
+    ['0.89', false],
+  ] as const) {
+    const env = { ...etcd.env, GUARD_QUOTA_USAGE };
+    const warnings = [
+      getReport(await runJob(env)).warningCodes.includes('quota-nearly-full'),
+      (await runJob(env, { args: ['guard'] })).lines.some(isNearlyFullWarning),
+      (await runJson(['status'], env)).verdict.needsAction,
+      (await runJob(env, { args: ['check'] })).stdout.includes('quota-nearly-full'),
+    ];
+    assert.deepEqual(warnings, Array(4).fill(isNearlyFull), GUARD_QUOTA_USAGE);
+  }
+});
