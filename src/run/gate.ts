@@ -7,8 +7,7 @@ import { awaitApproval, BEFORE_A_CHANGE, type Wait } from '../etcd/cluster/reche
 import { type ClusterStatus, isCurrent, type Verdict } from '../etcd/types.ts';
 import { compareBeforeChange } from './comparison.ts';
 import type { Run } from './context.ts';
-import { findDataProblems } from './plan/health.ts';
-import { recheckStep } from './plan/plan.ts';
+import { areVotersWell, recheckStep } from './plan/plan.ts';
 import type { ChangingStep } from './plan/steps.ts';
 
 /** What every change of the cluster requires: a verified backup, or the operator's confirmation that none is wanted. */
@@ -41,8 +40,8 @@ export interface Gate {
    */
   waitUntilSafe(wait?: Wait): Promise<ClusterStatus>;
   /**
-   * Like `waitUntilSafe`, for the start of a step. If the rules allow no change, and the step has none to make, it only warns.
-   * Data that differs is always refused.
+   * Like `waitUntilSafe`, for the start of a step. If only a join or an upgrade forbids a change, and the step has none to
+   * make, it only warns.
    * @returns undefined if the step is skipped
    */
   begin(hasWork: (cluster: ClusterStatus) => boolean, wait?: Wait): Promise<ClusterStatus | undefined>;
@@ -81,7 +80,7 @@ export function openGate(step: ChangingStep, run: Run, guarantee: BackupGuarante
     waitUntilSafe,
     async begin(hasWork, wait) {
       const cluster = await waitUntilSafe(wait, (now) =>
-        hasWork(now) || findDataProblems(now).length > 0 ? recheck(now) : { kind: 'go' },
+        hasWork(now) || !areVotersWell(run.cluster, now) ? recheck(now) : { kind: 'go' },
       );
       const verdict = recheck(cluster);
       if (verdict.kind === 'go') return cluster;

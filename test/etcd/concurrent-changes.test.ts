@@ -123,10 +123,30 @@ describe('a change of the cluster ends the run before its next change', { concur
   });
 });
 
+/** Stops a follower that does not serve the snapshot. */
+async function stopOther({ cluster }: ProxiedCluster, calledName: string): Promise<void> {
+  const other = (await cluster.followers()).find(({ name }) => name !== calledName);
+  await (other ?? assert.fail()).stop();
+}
+
 describe('a night without work', { concurrency: 3 }, () => {
   const CASES: Record<string, [Change['change'], exitCode: number, Code]> = {
     'a member joins': [({ cluster }) => cluster.addMember(), 0, 'cluster-changed'],
     'a learner joins': [({ cluster }) => cluster.addMember({ learner: true }), 0, 'cluster-changed'],
+    'a member is added but not started': [
+      ({ cluster }) => cluster.addMember({ start: false }),
+      0,
+      'cluster-changed',
+    ],
+    'a follower dies': [stopOther, 5, 'member-unreachable'],
+    'a follower dies, and a learner joins': [
+      async (proxied, name) => {
+        await proxied.cluster.addMember({ learner: true });
+        await stopOther(proxied, name);
+      },
+      5,
+      'cluster-changed',
+    ],
     'a CORRUPT alarm is raised': [({ cluster }) => setAlarm(cluster, 'CORRUPT'), 5, 'members-differ'],
   };
   for (const [what, [change, exitCode, code]] of Object.entries(CASES))

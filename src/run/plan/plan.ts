@@ -148,6 +148,13 @@ export function recheckStep(
   return { kind: 'go' };
 }
 
+/** Whether the planned voting members are all still there, and healthy. A member that is joining need not respond yet. */
+export function areVotersWell(planned: ClusterStatus, now: ClusterStatus): boolean {
+  const voters = getVoters(planned);
+  const members = now.members.filter(({ id }) => voters.some((voter) => voter.id === id));
+  return members.length === voters.length && findProblems({ ...now, members }).length === 0;
+}
+
 /** The changes of the member list since the plan was made and, for a defragmentation, of the members' versions. */
 function listClusterChanges(planned: ClusterStatus, now: ClusterStatus, step: ChangingStep): string[] {
   const removed = planned.members.filter(({ id }) => !now.members.some((member) => member.id === id));
