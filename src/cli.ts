@@ -10,7 +10,13 @@ import {
 import { createEnvironmentReader, listSecrets } from './config/environment.ts';
 import { extractSecrets } from './config/secrets.ts';
 import { type Diagnostic, EXIT, formatWarning, toExitCode, withCode } from './errors.ts';
-import { checkServiceSettings, findServiceSettings, omitSinks } from './node/service-settings.ts';
+import { addRefusals } from './config/near-misses.ts';
+import {
+  checkServiceSettings,
+  findServiceSettings,
+  isStartedWithSettings,
+  omitSinks,
+} from './node/service-settings.ts';
 
 /** All commands, in the order of the overview. Each is loaded on demand, so those that need only a store start without gRPC. */
 export const COMMANDS: CommandTable = {
@@ -96,11 +102,16 @@ export async function main(context: ProcessContext): Promise<number> {
       output.print(invocation.help);
       return EXIT.ok;
     }
-    const { command, env, storeChoice, warnings } = invocation;
+    const { command, storeChoice, warnings } = invocation;
     if (service?.failure && command.flags) throw service.failure;
-    // systemd sets INVOCATION_ID, and has read the file for the service.
-    const ignored = service || context.env['INVOCATION_ID'] ? await checkServiceSettings() : [];
-    for (const warning of [...ignored, ...warnings]) output.warn(withCode('config-suspicious', warning));
+    const usesSettings = service !== undefined || (await isStartedWithSettings(context.env));
+    const ignored = usesSettings ? await checkServiceSettings(invocation.env) : [];
+    const env = addRefusals(
+      invocation.env,
+      ignored.filter(({ isRefused }) => isRefused),
+    );
+    for (const warning of [...ignored.map(({ variable, message }) => `${variable} ${message}`), ...warnings])
+      output.warn(withCode('config-suspicious', warning));
     if (service && command.flags?.includes('store')) output.note(`settings from ${service.path}`);
     if (command.ignoresDryRun && createEnvironmentReader(env).read('DRY_RUN'))
       output.note(

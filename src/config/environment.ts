@@ -23,10 +23,7 @@ export function createEnvironmentReader(env: Environment, formatName: NameFormat
   const warnings: Diagnostic[] = [];
 
   function report(variable: string, message: string): void {
-    const isInQuotes = !isSecret(variable) && /^["']|["']$/.test(values[variable] ?? '');
-    const fullMessage = isInQuotes
-      ? `${message} (the quotes are part of the value; write it without them)`
-      : message;
+    const fullMessage = message + explainStrayText(variable, values[variable] ?? '');
     const name = formatName(variable);
     // The store and the sinks both read the proxies.
     const isKnown = problems.some((one) => one.variable === name && one.message === fullMessage);
@@ -68,6 +65,13 @@ export function createEnvironmentReader(env: Environment, formatName: NameFormat
     problems,
     warnings,
   };
+}
+
+/** Neither systemd's nor Docker's files of variables are read as a shell would read them. */
+function explainStrayText(variable: string, value: string): string {
+  if (/\s#/.test(value)) return ' (the comment after # is part of the value; put it on a line of its own)';
+  const isInQuotes = !isSecret(variable) && /^["']|["']$/.test(value);
+  return isInQuotes ? ' (the quotes are part of the value; write it without them)' : '';
 }
 
 const isSecret = (variable: string): boolean => ['secret', 'id', 'user'].includes(getSecrecy(variable));

@@ -1,6 +1,6 @@
 import { isAlmostEqual, isMisspelling, splitName } from '../util/spelling.ts';
 import { getVariable, isKnown, toCopyVariableName, type VariableName } from './variables.ts';
-import type { EnvironmentReader } from './environment.ts';
+import type { ConfigProblem, Environment, EnvironmentReader } from './environment.ts';
 import { isForCopy } from './stores/copy-environment.ts';
 
 /** Switches that can prevent a change to the cluster. */
@@ -125,12 +125,24 @@ const IGNORED = new Set([
 const SERVICE_LINK =
   /_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)$/;
 
+const REFUSAL_PREFIX = 'refused:';
+
+/** Adds problems to an environment, so that a run refuses them, and tells its sinks, as for a misspelt name. */
+export const addRefusals = (env: Environment, problems: readonly ConfigProblem[]): Environment => ({
+  ...env,
+  ...Object.fromEntries(problems.map(({ variable, message }) => [REFUSAL_PREFIX + variable, message])),
+});
+
 /**
  * Finds misspelt names. One that begins with `ETCDCTL_` is refused: with `ETCDCTL_CACERTS`, for example, the connection
  * would use no CA. Our own prefixes are common words, so there it only warns, unless the run would lack a safeguard.
  */
 export function checkUnknownVariables({ environment, names, report, warn }: EnvironmentReader): void {
   for (const variable of names) {
+    if (variable.startsWith(REFUSAL_PREFIX)) {
+      report(variable.slice(REFUSAL_PREFIX.length), environment[variable] ?? '');
+      continue;
+    }
     if (isKnown(variable) || isForCopy(variable) || SERVICE_LINK.test(variable) || IGNORED.has(variable))
       continue;
     const nearMiss = findNearMiss(

@@ -1,5 +1,7 @@
-import { existsSync } from 'node:fs';
+import { existsSync, globSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import type { Environment } from '../config/environment.ts';
+import { findNearMiss } from '../config/near-misses.ts';
 import { isForCopy } from '../config/stores/copy-environment.ts';
 import { isKnown } from '../config/variables.ts';
 import { Failure } from '../errors.ts';
@@ -31,16 +33,53 @@ export async function findServiceSettings(given: Environment, path = PATH) {
   return { path, env: { ...defaults, ...Object.fromEntries(parseEnvironmentFile(text)) } };
 }
 
-/** Warns of each line of the service's settings that names one of our variables, but sets nothing. */
-export async function checkServiceSettings(read = readSettings): Promise<string[]> {
+/** A line of the service's settings that names one of our variables, but sets nothing. */
+interface IgnoredLine {
+  variable: string;
+  /** Follows the variable's name. It does not quote the value. */
+  message: string;
+  /** Whether a run would lack a safeguard without this line. */
+  isRefused: boolean;
+}
+
+/** @param env what the command has instead */
+export async function checkServiceSettings(env: Environment, read = readSettings): Promise<IgnoredLine[]> {
   const { listIgnoredLines } = await import('../util/systemd-syntax.ts');
   const text = await read();
-  return listIgnoredLines(typeof text === 'string' ? text : '').flatMap(({ line, words }) => {
-    const name = words.find((word) => isKnown(word) || isForCopy(word));
-    return name === undefined
-      ? []
-      : `line ${line} of ${PATH} does not set ${name}: systemd ignores it. Write ${name}=VALUE, with no export or other text before it`;
-  });
+  return listIgnoredLines(typeof text === 'string' ? text : '').flatMap(({ line, settings }) =>
+    settings.flatMap(([name, value]) => {
+      const isOurs = isKnown(name) || isForCopy(name);
+      const found = findNearMiss(name, value);
+      const safeguard = isOurs && found?.intended !== name ? undefined : found;
+      if (!isOurs && safeguard === undefined) return [];
+      const variable = safeguard?.intended ?? name;
+      return {
+        variable,
+        message: `is not set by line ${line} of ${PATH}: systemd ignores that line. Write ${variable}=VALUE, with no export or other text before it`,
+        isRefused: safeguard !== undefined && !safeguard.isHarmless && value !== (env[variable] ?? ''),
+      };
+    }),
+  );
+}
+
+const UNIT_DIRECTORIES = '/{etc,run,usr/local/lib,usr/lib,lib}/systemd/{system,transient}';
+
+const readText = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
+
+/** Whether this process belongs to a unit that has the service's settings as an EnvironmentFile=. Any unit sets INVOCATION_ID. */
+export async function isStartedWithSettings(env: Environment): Promise<boolean> {
+  if (!env['INVOCATION_ID']) return false;
+  const { parseServiceSection } = await import('../util/systemd-syntax.ts');
+  const [, unit] = /\/([\w:.@-]+)\.service$/m.exec(await readText('/proc/self/cgroup')) ?? [];
+  if (unit === undefined) return false;
+  const files = `${UNIT_DIRECTORIES}/{${unit},${unit.replace(/@.*/, '@')}}.service`;
+  const [main = ''] = globSync(files).toSorted(); // /etc comes first
+  const texts = await Promise.all([main, ...globSync(`${files}.d/*.conf`).toSorted()].map(readText));
+  const paths = texts
+    .flatMap(parseServiceSection)
+    .flatMap(([key, value]) => (key === 'EnvironmentFile' ? value.replace(/^-/, '') : []));
+  // An empty assignment resets the list.
+  return paths.lastIndexOf(PATH) > paths.lastIndexOf('');
 }
 
 const SINK = /^((BACKUP_)?HEARTBEAT_URL|METRICS_(PUSHGATEWAY_URL|TEXTFILE)|NOTIFY_(WEBHOOK_URL|ON))$/;

@@ -75,14 +75,25 @@ export function parseEnvironmentFile(text: string): [name: string, value: string
   );
 }
 
-/** Lists the lines of an EnvironmentFile that are neither comments nor assignments, with their words before any `=`. */
-export function listIgnoredLines(text: string): { line: number; words: string[] }[] {
-  const rest = text.replaceAll(ENV_ENTRY, (entry, key: string = '') => {
-    const ignored = /^[A-Za-z_]\w*[ \t]*$/.test(key) ? '' : key;
-    return ignored + entry.replaceAll(/[^\n]/g, '');
+/**
+ * Lists the lines of an EnvironmentFile that are neither comments nor assignments, with what they may have been meant to set: each
+ * word before the first `=` and before any later one, with the text that follows it.
+ */
+export function listIgnoredLines(
+  text: string,
+): { line: number; settings: [name: string, value: string][] }[] {
+  const rest = text.replaceAll(ENV_ENTRY, (entry, key?: string) =>
+    key === undefined || /^[A-Za-z_]\w*[ \t]*$/.test(key)
+      ? entry.replaceAll(/[^\n]/g, '')
+      : entry.replaceAll(/\n.*/g, '\n'),
+  );
+  return rest.split('\n').flatMap((line, index) => {
+    const settings = [...line.matchAll(/(?<!=.*)\w+|\w+(?==)/g)].map(
+      ({ 0: name, index: at }): [string, string] => [
+        name,
+        line.slice(at + name.length).replaceAll(/^["']?\s*[=:]?[\s"']*|[\s"']+$/g, ''),
+      ],
+    );
+    return settings.length > 0 ? { line: index + 1, settings } : [];
   });
-  return rest
-    .split('\n')
-    .map((line, index) => ({ line: index + 1, words: line.match(/\w+/g) ?? [] }))
-    .filter(({ words }) => words.length > 0);
 }

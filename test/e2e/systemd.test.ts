@@ -46,7 +46,7 @@ test('commands in a shell use the age key that was saved for a restore', async (
   );
 });
 
-test('the service and a command in a shell warn of a line with export, until it is corrected', async () => {
+test('whatever reads the settings refuses a safeguard with export until it is corrected, and another unit does not', async () => {
   const { recipient } = await createAgeKey(host.folder, 'exported');
   const settings = await host.shell('cat /etc/etcd-upkeep.env');
   const backUp = 'etcd-upkeep backup 2>&1';
@@ -54,14 +54,21 @@ test('the service and a command in a shell warn of a line with export, until it 
     '/etc/etcd-upkeep.env',
     `${settings}\nCLUSTER_NAME=exported\nexport BACKUP_AGE_RECIPIENTS=${recipient}\n`,
   );
+  const inUnit = (file: string) =>
+    `systemd-run --quiet --pipe --wait -p EnvironmentFile=${file} env ${backUp}`;
   for (const command of [
-    backUp,
-    'systemctl start etcd-upkeep; journalctl --sync; journalctl -t etcd-upkeep',
+    `! ${backUp}`,
+    `! ${inUnit('/etc/etcd-upkeep.env')}`,
+    '! systemctl start etcd-upkeep && journalctl --sync && journalctl -t etcd-upkeep',
   ]) {
     const output = await host.shell(command);
-    assert.match(output, /BACKUP_AGE_RECIPIENTS.*\[config-suspicious\]/);
+    assert.match(output, /BACKUP_AGE_RECIPIENTS[^]*config-invalid/);
     assert.ok(!output.includes(recipient));
   }
+  await host.shell('test ! -e /var/backups/upkeep/exported');
+  await host.write('/etc/other.env', `${settings}\nCLUSTER_NAME=other\n`);
+  assert.doesNotMatch(await host.shell(inUnit('/etc/other.env')), /BACKUP_AGE_RECIPIENTS/);
+
   const corrected = await host.shell(`sed -i 's/^export //' /etc/etcd-upkeep.env; ${backUp}`);
   await host.write('/etc/etcd-upkeep.env', settings);
   assert.doesNotMatch(corrected, /BACKUP_AGE_RECIPIENTS/);
