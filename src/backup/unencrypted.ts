@@ -29,6 +29,10 @@ export function findEncryptionWarning(
   );
 }
 
+/** Counts the backups in a store that lack the encryption of new ones. */
+export const countUnencrypted = (listing: readonly CatalogEntry[], settings: Settings): number =>
+  listing.filter((entry) => isComplete(entry) && staysBehind(entry, settings)).length;
+
 /** Whether a run does not copy this backup. With recipients, operators expect no readable Secret in the second store. */
 export const staysBehind = ({ encrypted }: CatalogEntry, { recipients }: Settings): boolean =>
   recipients.length > 0 && !encrypted;

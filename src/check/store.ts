@@ -2,8 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { lstat, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type CatalogEntry, formatBackupExtension, isComplete, readCatalog } from '../backup/catalog.ts';
+import { formatProgram } from '../backup/loss/advice.ts';
 import { adviseOnInheritance, keepsAll } from '../backup/retention.ts';
-import { findEncryptionWarning, findPreviousBackup } from '../backup/unencrypted.ts';
+import { countUnencrypted, findEncryptionWarning, findPreviousBackup } from '../backup/unencrypted.ts';
 import type { Config, KeepPolicy } from '../config/config.ts';
 import type { StoreConfig } from '../config/stores/store.ts';
 import { EXIT, Failure, getErrorCode, ignoreStoreFailure } from '../errors.ts';
@@ -63,9 +64,7 @@ export async function checkStore(target: StoreTarget): Promise<Finding[]> {
     return [toFinding(target, 'list', entries), skipped(label, 'write, read and delete were not tested')];
 
   const findings = [describeListing(target, store, entries)];
-  const previous = entries instanceof Failure ? undefined : findPreviousBackup(entries);
-  const warning = findEncryptionWarning(target.config.backup, previous);
-  if (warning !== undefined) findings.push(warned(`${label} encryption`, warning.code, warning.message));
+  if (!(entries instanceof Failure)) findings.push(...checkEncryption(target, entries));
   const hostPath = label === 'store' ? target.config.backup.hostPath : undefined;
   const risk = await findStoreRisk(target.store, hostPath, target.config.etcd.tls?.cert);
   if (risk !== undefined) findings.push(warned(`${label} location`, risk.code, risk.message));
@@ -81,6 +80,25 @@ export async function checkStore(target: StoreTarget): Promise<Finding[]> {
     if (place.directory === name) await attempt(removeDirectory(probeStore, timeoutMs));
   }
   return entries instanceof Failure ? findings : [...findings, ...(await checkRetention(target, store))];
+}
+
+function checkEncryption({ label, config }: StoreTarget, entries: readonly CatalogEntry[]): Finding[] {
+  const row = `${label} encryption`;
+  const warning = findEncryptionWarning(config.backup, findPreviousBackup(entries));
+  if (warning !== undefined) return [warned(row, warning.code, warning.message)];
+  const count = countUnencrypted(entries, config.backup);
+  if (count === 0) return [];
+  const { node, hostPath } = config.backup;
+  const where = label === 'store' && node && hostPath ? ` on the node ${node}` : '';
+  const flag = label === 'copy' ? ' --store copy' : '';
+  return [
+    warned(
+      row,
+      'config-suspicious',
+      `it still has ${pluralize(count, 'unencrypted backup')}${where}. If you cannot wait for the rules to delete them, ` +
+        `take an encrypted backup, and run ${formatProgram(config)} delete NAME${flag} for each name without .age`,
+    ),
+  ];
 }
 
 function describeListing(target: StoreTarget, store: Store, entries: CatalogEntry[] | Failure): Finding {

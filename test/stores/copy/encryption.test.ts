@@ -47,7 +47,9 @@ test('check, a dry run and one run warn if the recipients are gone, and the advi
   assert.deepEqual((await run(store, { DRY_RUN: 'true' })).warnings, []);
 
   assert.deepEqual((await run(store, ENCRYPTED)).warnings, []);
+  await assertCheck(buildEnv(store, ENCRYPTED), 0, 'warning store encryption: config-suspicious');
   assertCommandEnded(await runCommand(['delete', backup?.name ?? '', '--yes'], buildEnv(store)), 0);
+  await assertCheck(buildEnv(store, ENCRYPTED), 0);
   assert.deepEqual(
     (await listBackups(store)).map((name) => name.endsWith('.age')),
     [true, true],
