@@ -14,7 +14,7 @@ import { SINK_TIMEOUT_MS, trySink } from '../sinks/send.ts';
 import { createMonotonicClock, withAbort } from '../util/async.ts';
 import type { RunContext } from './context.ts';
 import { BACKUP_METRICS, RUN_METRICS } from './metrics.ts';
-import { toNotification, writeTerminationMessage } from './notification.ts';
+import { toHeartbeat, toNotification, writeTerminationMessage } from './notification.ts';
 import { RunRecorder } from './recorder.ts';
 import { buildReport, type Report } from './report.ts';
 import { runJob } from './run.ts';
@@ -125,7 +125,9 @@ async function notifySinks(
   const { heartbeatUrl, proxies } = sinks;
   const action = 'report this run';
   const failures = await Promise.all([
-    trySink(action, heartbeat, heartbeatUrl, (url) => sendHeartbeat(url, report, { signal, proxies })),
+    trySink(action, heartbeat, heartbeatUrl, (url) =>
+      sendHeartbeat(url, toHeartbeat(report), { signal, proxies }),
+    ),
     sendMetrics({ job, action, metrics, subject: report, cluster: report.cluster }, sinks, signal),
   ]);
   return failures.flat();

@@ -6,10 +6,11 @@ import type { Notification } from '../sinks/notify.ts';
 import { openRegular } from '../util/bounded.ts';
 import { stringifyJson } from '../util/format.ts';
 import { findNearlyFullAdvice } from './nearly-full.ts';
+import { mapSteps } from './plan/steps.ts';
 import type { Report } from './report.ts';
 import { findCause, splitAdvice } from './summary.ts';
 
-// The short forms of a report: for a chat, and for kubelet.
+// The short forms of a report: for a chat, for a heartbeat monitor, and for kubelet.
 
 const AT_NOSPACE = 'Start a run, which frees space and disarms NOSPACE.';
 const FIND_CAUSE = 'See whether live data or history has filled etcd with etcd-upkeep usage.';
@@ -75,6 +76,25 @@ function findNextStep(report: Report): string | undefined {
   if (copy?.status !== 'failed') return undefined;
   return splitAdvice(copy.reason)[1] ?? 'Test the second store with etcd-upkeep check.';
 }
+
+/** A monitor is outside the cluster. So it gets no sentence, and no other field that can hold text from etcd. */
+export const toHeartbeat = (report: Report) => ({
+  outcome: report.outcome,
+  exitCode: report.exitCode,
+  errorCode: report.errorCode,
+  problemCodes: report.problemCodes,
+  warningCodes: report.warningCodes,
+  version: report.version,
+  cluster: report.cluster,
+  startedAt: report.startedAt,
+  durationMs: report.durationMs,
+  steps: mapSteps((name) => {
+    const { status, code, durationMs } = report.steps[name];
+    return { status, code, durationMs };
+  }),
+  backup: report.backup && { name: report.backup.name, storedBytes: report.backup.storedBytes },
+  reclaimedBytes: report.reclaimedBytes,
+});
 
 const MAX_TERMINATION_BYTES = 4096;
 const MAX_TERMINATION_CODES = 6;

@@ -1,13 +1,6 @@
-import type { Usage } from '../bolt/usage/usage.ts';
 import { EXIT } from '../errors.ts';
 import { stringifyJson } from '../util/format.ts';
 import { post, type PostOptions } from './send.ts';
-
-/** The fields of a report that matter here. A monitor gets all others unchanged. */
-interface Report {
-  exitCode: number;
-  usage?: Usage | undefined;
-}
 
 /** A monitor that learns of a failure from the parameters of its URL. It reads no body. */
 interface Service {
@@ -37,10 +30,14 @@ const describeExit = (exitCode: number): string => `etcd-upkeep exited with ${ex
 
 /**
  * Reports a run to a heartbeat monitor: with a request to its URL after exit code 0, and otherwise as the service expects a
- * failure. Services that are not in the list get the report, and `/fail` at the end of the path, as healthchecks.io has it.
+ * failure. Services that are not in the list get all of `report`, and `/fail` at the end of the path, as healthchecks.io has it.
  * After exit code 6 nothing is sent, because the run that holds the lock will report.
  */
-export async function sendHeartbeat(url: URL, report: Report, options: PostOptions): Promise<void> {
+export async function sendHeartbeat(
+  url: URL,
+  report: { exitCode: number },
+  options: PostOptions,
+): Promise<void> {
   const { exitCode } = report;
   if (exitCode === EXIT.locked) return;
   const service = SERVICES.find(({ isAt }) => isAt(url));
@@ -51,13 +48,15 @@ export async function sendHeartbeat(url: URL, report: Report, options: PostOptio
     return post({ url: target, method: 'GET' }, { ...options, secretUrl: url });
   }
   if (exitCode !== EXIT.ok) target.pathname = `${url.pathname.replace(/\/+$/, '')}/fail`;
-  const body = stringifyJson(stripObjectNames(report));
-  await post({ url: target, body, contentType: 'application/json' }, { ...options, secretUrl: url });
+  const message = { url: target, body: stringifyJson(report), contentType: 'application/json' };
+  await post(message, { ...options, secretUrl: url, findRefusal });
 }
 
-/** Removes the names of objects and namespaces, which a monitor outside of the cluster must not get. */
-function stripObjectNames({ usage, ...rest }: Report): object {
-  if (usage === undefined) return rest;
-  const { total, resources } = usage;
-  return { ...rest, usage: { total, resources } };
+/** healthchecks.io responds with status 200 even if it ignores a ping. */
+function findRefusal(body: string): string | undefined {
+  if (body.trim() === 'OK (not found)')
+    return 'has no check with this URL. Copy the URL from the monitor again';
+  if (body.trim() === 'OK (rate limited)')
+    return 'ignored the ping, because this check gets too many. Give each job its own check';
+  return undefined;
 }

@@ -35,6 +35,8 @@ export interface PostOptions {
   isChat?: boolean;
   /** The configured URL, if its path is secret. It is redacted from what the server responds. */
   secretUrl?: URL;
+  /** Says what the server did instead, if the beginning of a successful response shows that it has refused the request. */
+  findRefusal?: (body: string) => string | undefined;
 }
 
 /**
@@ -132,6 +134,8 @@ async function send(message: Message, options: PostOptions): Promise<void> {
     const { statusCode = 0 } = response;
     if (statusCode < 200 || statusCode >= 300) throw await readRefusalError(url, response, options);
     if (options.isChat) checkChatResponse(url, tryParseJson(await readBeginning(response, signal)));
+    const ignored = options.findRefusal?.(await readBeginning(response, signal));
+    if (ignored !== undefined) throw new PostError(`${url.host} ${ignored}`);
   } finally {
     response.destroy(); // the rest is not needed
   }

@@ -64,7 +64,7 @@ test('the log, the manifest and the reports of a run escape control characters, 
   assert.equal(assertRunEnded(first, 0, 'nothing-needed').members[0]?.name, EVIL);
   assertMentions(assertHarmless(await readFile(textfile, 'utf8')), VISIBLE);
   assert.equal(JSON.parse(assertHarmless(await readFile(manifestFile, 'utf8'))).node, EVIL);
-  assert.equal(JSON.parse(assertHarmless(heartbeats.join(''))).members[0].name, EVIL);
+  assert.equal(JSON.parse(assertHarmless(heartbeats.join(''))).exitCode, 0);
 });
 
 test('the termination message escapes control characters in the name of a lock holder', async () => {

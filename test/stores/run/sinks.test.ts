@@ -117,7 +117,9 @@ test('a dry run reports to no sink, even if it fails', async () => {
 
 test('a heartbeat reports success or failure to its URL, and is retried after a 500', async () => {
   let count = 0;
-  await using server = await startHttpServer((response) => response.writeHead(count++ > 0 ? 200 : 500).end());
+  await using server = await startHttpServer((response) =>
+    response.writeHead(count++ > 0 ? 200 : 500).end('OK'),
+  );
   const HEARTBEAT_URL = `${server.url}/ping/id?rid=1`;
   const { backup, warnings } = assertRunEnded(await run({ HEARTBEAT_URL }), 0, 'nothing-needed');
   assert.deepEqual(warnings, []);
@@ -148,6 +150,13 @@ async function assertSinksFail(sinks: Record<string, string>, data: string, extr
 }
 
 const toSinks = (url: string) => ({ METRICS_PUSHGATEWAY_URL: url, HEARTBEAT_URL: `${url}/secret-id` });
+
+for (const body of ['OK (not found)', 'OK (rate limited)'])
+  test(`a ping that healthchecks.io ignores with ${body} causes a warning`, async () => {
+    await using server = await startHttpServer((response) => response.end(body));
+    await assertSinksFail({ HEARTBEAT_URL: `${server.url}/secret-id` }, server.host);
+    assert.equal(server.requests.length, 1);
+  });
 
 test('a missing or unwritable metrics directory causes only a warning', async () => {
   await assertSinksFail({ METRICS_TEXTFILE: join(scratch.path, 'missing', 'etcd.prom') }, 'ENOENT');

@@ -11,7 +11,6 @@ import { type Report, buildReport } from '../../../src/run/report.ts';
 import { createRunState } from '../../../src/run/state.ts';
 import { MIB } from '../../support/util/units.ts';
 import { type Responder, respondRepeatedly, respondEndlessly, startHostileServer } from './hostile-server.ts';
-import { buildUsage } from '../../support/bolt/usage.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 
 /** The bytes that a server may send before the client closes: the kernel's buffers on both sides hold several MiB. */
@@ -102,14 +101,6 @@ async function receivedAt(url: string, report: Report): Promise<Received[]> {
   });
   return Promise.all(received);
 }
-
-test('a heartbeat has the usage by resource, without keys or namespaces', async () => {
-  const usage = buildUsage({ secrets: [500, 20] }, ['/registry/secrets/default/payment']);
-  const report = { ...REPORT, usage };
-  const [{ body } = { body: '' }] = await receivedAt('http://monitor/ping', report);
-  const { total, resources } = usage;
-  assert.deepEqual(JSON.parse(body), JSON.parse(JSON.stringify({ ...report, usage: { total, resources } })));
-});
 
 /** The URL -> the request after a run that exits with 0, and after one that exits with 4. */
 const SERVICES: Record<string, [url: string, success: string, failure: string]> = {
