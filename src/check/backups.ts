@@ -1,4 +1,4 @@
-import { isOrphan, readListing } from '../backup/catalog.ts';
+import { isComplete, isOrphan, readListing } from '../backup/catalog.ts';
 import { findAgeLimitMs, findNewestBackup, isOverdue } from '../backup/freshness.ts';
 import { formatProgram, summarizeLoss, toLossHold } from '../backup/loss/advice.ts';
 import { decideLosses, type LossAlarm } from '../backup/loss/decide.ts';
@@ -13,7 +13,13 @@ import type { ClusterClient } from '../etcd/cluster/discover.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
 import { requireMountedStore } from '../repository/unmounted.ts';
 import { toRepository } from '../run/context.ts';
-import { describeEmptiedStore, identifySharedStore, listBackupsElsewhere } from '../run/emptied-store.ts';
+import {
+  describeEmptiedStore,
+  describeGoneNodes,
+  findBackupsElsewhere,
+  identifySharedStore,
+  isOnNodeDisks,
+} from '../run/emptied-store.ts';
 import { withStoreLimit } from '../run/preview.ts';
 import { openStore } from '../storage/open.ts';
 import type { Store } from '../storage/store.ts';
@@ -81,16 +87,18 @@ async function assessStore(target: BackupTarget & { store: Store }): Promise<Bac
 
   const isOnNodes = node !== undefined && identifySharedStore(context) === undefined;
   // This node's own disk shows better than its record what it has.
-  const elsewhere = (isOnNodes ? await listBackupsElsewhere(context, records) : []).find(
-    ({ startedAt }) => !isAhead({ at: new Date(startedAt) }, now.getTime()),
-  );
+  const { present, gone } = await findBackupsElsewhere(context, isOnNodes ? records : []);
+  const elsewhere = present.find(({ startedAt }) => !isAhead({ at: new Date(startedAt) }, now.getTime()));
   const isElsewhere = elsewhere && (!own || getStartTime(elsewhere) > getStartTime(own.manifest));
   const newest = isElsewhere ? elsewhere : own?.manifest;
   const earlier = own ? entries.slice(entries.indexOf(own.entry)) : [];
   const limitMs = overdueAfterMs ?? findAgeLimitMs(own?.manifest, earlier);
 
   const program = formatProgram(config);
-  const emptied = await describeEmptiedStore(context, knowledge);
+  const areAllGone =
+    isOnNodeDisks(context) && !listing.some(isComplete) && present.length === 0 && gone.length > 0;
+  const emptied =
+    (await describeEmptiedStore(context, knowledge)) ?? (areAllGone ? describeGoneNodes(gone) : undefined);
   // No run replaces a backup that is dated in the future, so it counts only if there is no other one.
   const damaged = skipped.find((one) => isUnusable(one) && (one.fault !== 'ahead' || !newest));
   const scope = isOnNodes && records.length === 0 ? ' on this node (etcd has no record of other nodes)' : '';

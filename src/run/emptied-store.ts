@@ -8,15 +8,17 @@ import { tryEachVoter } from '../etcd/cluster/members.ts';
 import { ignoreEtcdError } from '../etcd/errors.ts';
 import { withAbort } from '../util/async.ts';
 import { STORES_PREFIX, toResourcePath } from '../util/etcd-keys.ts';
-import { object, oneOf, parseDocument, string } from '../util/schema.ts';
+import { list, object, oneOf, parseDocument, string } from '../util/schema.ts';
 import type { LossContext } from './knowledge.ts';
 
 // An emptied store looks like a new one, so etcd has a record of where the backups are. For a node's directory, that is the
 // node's record. For a bucket or a pod's volume, it is the key etcd-upkeep/stores/CLUSTER, which changes only with the store.
 // A loss goes unnoticed if some backups remain, if the cluster's name has changed, or if no record applies: to the second store,
 // to a directory outside Kubernetes, and to a node whose record has expired, or was not written with BACKUP_LOSS_THRESHOLD=0.
+// The key etcd-upkeep/stores/CLUSTER/gone lists the newest backup of each deleted Node that a run has reported.
 
 const RECORD = object({ format: oneOf(1), store: string(64) });
+const REPORTED = object({ format: oneOf(1), backups: list(string(100), 64) });
 
 type StoreContext = Pick<
   LossContext,
@@ -48,31 +50,52 @@ async function isRecorded(run: StoreContext, store: string): Promise<boolean> {
 export async function recordSharedStore(run: StoreContext): Promise<void> {
   const store = identifySharedStore(run);
   if (store === undefined || (await isRecorded(run, store))) return;
-  const value = Buffer.from(JSON.stringify({ format: 1, store }));
-  await tryEachVoter(run.client, undefined, (connection) =>
-    connection.call((options) => connection.rpc.putStoreRecord(run.clusterName, value, options)),
+  await putKey(run, run.clusterName, { format: 1, store });
+}
+
+async function putKey({ client }: StoreContext, name: string, record: object): Promise<void> {
+  const value = Buffer.from(JSON.stringify(record));
+  await tryEachVoter(client, undefined, (connection) =>
+    connection.call((options) => connection.rpc.putStoreRecord(name, value, options)),
   );
 }
 
+/** @throws EtcdError */
+export async function readReportedBackups(run: StoreContext): Promise<readonly string[]> {
+  const stored = await readKey(run, `${STORES_PREFIX}${run.clusterName}/gone`);
+  const parsed = parseDocument(REPORTED, String(stored?.value));
+  return parsed.ok ? parsed.value.backups : [];
+}
+
+/** @throws EtcdError */
+export const recordReportedBackups = (run: StoreContext, backups: readonly BackupFacts[]): Promise<void> =>
+  putKey(run, `${run.clusterName}/gone`, { format: 1, backups: backups.map(({ name }) => name) });
+
+/** The static pod uses the node's directory even if the recorded backups are on a PVC or a share, and cannot know that. */
+export const isOnNodeDisks = ({ config: { backup }, isGuardLoop }: StoreContext): boolean =>
+  backup.node !== undefined && backup.hostPath !== undefined && !isGuardLoop;
+
 /**
- * Lists the newest backup of each other node that still exists, newest first. A Node that was created after the backup may be
- * another machine with the same name. If etcd lacks this node too, it does not store these nodes, and every record counts.
+ * Finds the newest backup of each other node, newest first. It counts as `gone` without a Node, or if that was created after the
+ * backup, and so may be another machine. If etcd lacks this node too, it does not store these nodes, and none counts as gone.
  * @throws EtcdError
  */
-export async function listBackupsElsewhere(
+export async function findBackupsElsewhere(
   run: StoreContext,
   records: readonly NodeRecord[],
-): Promise<BackupFacts[]> {
+): Promise<{ present: BackupFacts[]; gone: BackupFacts[] }> {
   const { backup, objectPrefix } = run.config;
   const readNode = (name = '') => readKey(run, objectPrefix + toResourcePath('nodes') + name);
   const others = records
     .flatMap(({ newest }) => (newest.node === undefined || newest.node === backup.node ? [] : newest))
     .toSorted((a, b) => getStartTime(b) - getStartTime(a));
-  if (others.length === 0 || (await readNode(backup.node)) === undefined) return others;
+  if (others.length === 0 || (await readNode(backup.node)) === undefined)
+    return { present: others, gone: [] };
   const nodes = await Promise.all(others.map(({ node }) => readNode(node)));
-  return others.filter(
-    ({ revision }, index) => Number(nodes[index]?.create_revision ?? Infinity) <= revision,
+  const { present = [], gone = [] } = Object.groupBy(others, ({ revision }, index) =>
+    Number(nodes[index]?.create_revision ?? Infinity) <= revision ? 'present' : 'gone',
   );
+  return { present, gone };
 }
 
 const SEE_MANUAL = 'See docs/stores.md#backups-that-are-gone';
@@ -82,7 +105,7 @@ export async function describeEmptiedStore(
   run: StoreContext,
   { first, node, records = [] }: Knowledge,
 ): Promise<string | undefined> {
-  const { clusterName, config, isGuardLoop, store } = run;
+  const { clusterName, config, store } = run;
   if (first.listing.some(isComplete)) return undefined;
 
   const shared = identifySharedStore(run);
@@ -93,20 +116,19 @@ export async function describeEmptiedStore(
       `to another volume. ${SEE_MANUAL}`
     );
 
-  const { hostPath } = config.backup;
+  const { hostPath = '' } = config.backup;
   const last = records.find(({ newest }) => newest.node === node)?.newest;
-  // The static pod uses the node's directory even if the recorded backups are on a PVC or a share, and cannot know that.
-  if (isGuardLoop || hostPath === undefined || records.length === 0) return undefined;
-  if (last !== undefined)
-    return (
-      `backups are missing on the node ${node}: ${join(hostPath, clusterName)} has no earlier backup, but etcd has a record of ${last.name}. ` +
-      'Look for a directory that a reboot erases, a cleanup script, a share that is not mounted, or a change of the store. ' +
-      `This is expected on a replaced node. ${SEE_MANUAL}`
-    );
-
-  if ((await listBackupsElsewhere(run, records).catch(ignoreEtcdError))?.length !== 0) return undefined;
+  if (!isOnNodeDisks(run) || last === undefined) return undefined;
+  if ((await readReportedBackups(run).catch(ignoreEtcdError))?.includes(last.name)) return undefined;
   return (
-    `backups are missing: they were on nodes that have since been deleted (${records.map(({ newest }) => newest.node).join(', ')}). ` +
-    `To keep backups when machines are replaced, use a bucket or a PVC. ${SEE_MANUAL}`
+    `backups are missing on the node ${node}: ${join(hostPath, clusterName)} has no earlier backup, but etcd has a record of ${last.name}. ` +
+    'Look for a directory that a reboot erases, a cleanup script, a share that is not mounted, or a change of the store. ' +
+    `This is expected on a replaced node. ${SEE_MANUAL}`
   );
 }
+
+/** A kubelet that registers again gets a new Node, but keeps its disk. */
+export const describeGoneNodes = (backups: readonly BackupFacts[]): string =>
+  `the backups on ${backups.map(({ node }) => node).join(', ')} may be gone, including held ones, because ` +
+  `${backups.length === 1 ? 'that Node was' : 'those Nodes were'} deleted. Check what is left with kubectl etcd-upkeep list. ` +
+  `To keep backups when machines are replaced, use a bucket or a PVC. ${SEE_MANUAL}`;

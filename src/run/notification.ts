@@ -28,11 +28,11 @@ export function toNotification(report: Report, command: string): Notification {
   const isFull = command === 'backup' && hasMetNoSpace(report);
   const isNearlyFull = report.warningCodes.includes('quota-nearly-full');
   // Only one run warns of this, and the summary may name another warning.
-  const emptied = report.warnings[report.warningCodes.indexOf('backups-lost')];
+  const emptied = report.warnings.filter((_, at) => report.warningCodes[at] === 'backups-lost');
   const nextSteps = [
     findNextStep(report) ?? (isFull ? AT_NOSPACE : undefined),
     loss && splitAdvice(loss)[1],
-    emptied && `The store has lost its earlier backups. ${splitAdvice(emptied)[1]}`,
+    ...emptied.map((warning) => omitSummarized(warning, summary)),
     findNearlyFullAdvice(report),
     report.limitedBySpace && splitAdvice(report.warnings[report.warningCodes.indexOf('store-full')] ?? '')[1],
   ].filter((step) => step !== undefined);
@@ -46,7 +46,7 @@ export function toNotification(report: Report, command: string): Notification {
     codes: [
       ...(report.errorCode ? [report.errorCode] : []),
       ...(isFull ? ['etcd-nospace' as const] : []),
-      ...(emptied === undefined ? [] : ['backups-lost' as const]),
+      ...(emptied.length === 0 ? [] : ['backups-lost' as const]),
       ...report.problemCodes,
       ...(isNearlyFull && loss === undefined ? ['quota-nearly-full' as const] : []),
       ...report.warningCodes,
@@ -57,12 +57,18 @@ export function toNotification(report: Report, command: string): Notification {
       isNearlyFull ||
       report.limitedBySpace?.isNew === true ||
       loss !== undefined ||
-      emptied !== undefined ||
+      emptied.length > 0 ||
       (exitCode !== EXIT.ok && (exitCode !== EXIT.locked || command === 'backup')) ||
       report.errorCode === 'lock-stuck' ||
       copy?.status === 'failed',
     report: JSON.parse(formatTerminationMessage(report)),
   };
+}
+
+/** Leaves only the advice of a warning that the summary has in full. */
+function omitSummarized(warning: string, summary: string): string | undefined {
+  const [problem, advice] = splitAdvice(warning);
+  return summary.includes(problem) ? advice : warning.charAt(0).toUpperCase() + warning.slice(1);
 }
 
 /** The last one gets no period, because it can end with a command. */

@@ -3,6 +3,7 @@ import { openStore } from '../storage/open.ts';
 import { compareBeforeBackup } from './comparison.ts';
 import { followPlan, type Run, type RunContext } from './context.ts';
 import { type Gate, openGate } from './gate.ts';
+import { warnOfGoneNodes } from './gone-nodes.ts';
 import { announceBackup } from './loss.ts';
 import { warnIfStillFull } from './nearly-full.ts';
 import { decideCompactionNow } from './plan/compact.ts';
@@ -77,6 +78,7 @@ async function runSteps(run: Run): Promise<void> {
   const { config, recorder } = run;
   await recorder.runUnreported('compare', () => compareBeforeBackup(run));
   const { guarantee, losses } = await recorder.runStep('backup', () => backUp(run));
+  await warnOfGoneNodes(run);
   const isAnnounced = await announceBackup(run, guarantee);
   const isMarked = await writeMark(run);
   await recorder.tryPlanned('prune', run.plan.steps.prune, () => prune(run, guarantee, losses));

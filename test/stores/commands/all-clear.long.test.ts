@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
-import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { Finding } from '../../../src/check/finding.ts';
 import type { FleetReport } from '../../../src/fleet/report.ts';
+import { locateRelease } from '../../support/contract/contract.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { deleteAll, fill } from '../../support/etcd/fill.ts';
 import { getEnv, render } from '../../support/kubernetes/chart.ts';
@@ -12,6 +13,7 @@ import { assertCommandEnded, runCommand, runJson } from '../../support/process/r
 import { getJobScript } from '../../support/process/run-job.ts';
 import { plainEnv, runProgram } from '../../support/process/run-program.ts';
 import { getReport } from '../../support/run/report.ts';
+import { startWebhook } from '../../support/run/webhook.ts';
 import { startS3 } from '../../support/stores/s3-server.ts';
 import { REPOSITORY } from '../../support/util/repository.ts';
 import { scratchFolder } from '../../support/util/scratch-folder.ts';
@@ -224,7 +226,64 @@ test('a backup counts while its Node exists, but not on a new Node with the same
   await remove('cp-2');
   await add('cp-2');
   assert.equal((await assertAction(on('cp-4'))).node, 'cp-1');
-  assert.equal(await countLossWarnings(on('cp-4')), 0);
+});
+
+test('if machines are replaced one by one, the next run posts once which nodes had backups', async () => {
+  await using chat = await startWebhook();
+  const { on, add, remove } = createNodes('rolling');
+  /** Runs on a node, and lists the old nodes that the chat has heard of. */
+  async function listPosted(node: string): Promise<string[][]> {
+    await backUp({ ...on(node), ...chat.env });
+    return chat.take().map(({ text }) => [...new Set(text.match(/old-\d/g))].toSorted());
+  }
+  await add('old-1', 'old-2', 'old-3');
+  for (const node of ['old-1', 'old-2', 'old-3']) assert.deepEqual(await listPosted(node), []);
+  await add('new-1');
+  await remove('old-1');
+  assert.deepEqual([await listPosted('old-2'), await listPosted('new-1')], [[['old-1']], []]);
+  await add('new-2', 'new-3');
+  await remove('old-2', 'old-3');
+  assert.deepEqual(await listPosted('new-1'), [['old-2', 'old-3']]);
+  for (const node of ['new-1', 'new-2']) assert.deepEqual(await listPosted(node), []);
+  await assertAction(on('new-3'));
+});
+
+for (const keepsDisk of [true, false])
+  test(`a Node that is registered again ${keepsDisk ? 'with' : 'without'} its disk is reported once`, async () => {
+    const { on, add, remove } = createNodes(`again-${keepsDisk}`);
+    await add('cp-1', 'cp-2');
+    await backUp(on('cp-1'));
+    await remove('cp-1');
+    await add('cp-1');
+    if (!keepsDisk) await rm(on('cp-1').BACKUP_STORE, { recursive: true });
+    const counts = [];
+    for (const node of ['cp-2', 'cp-1', 'cp-2']) counts.push(await countLossWarnings(on(node)));
+    assert.deepEqual(counts, [1, 0, 0]);
+  });
+
+test('a stored record of reported Nodes still prevents a second warning', async () => {
+  const { on, add, remove } = createNodes('prod');
+  await add('cp-1', 'cp-2');
+  const name = await backUp(on('cp-1'));
+  await remove('cp-1');
+  const key = 'etcd-upkeep/stores/prod/gone';
+  const record = JSON.parse(await readFile(join(locateRelease('0.6.3'), 'gone-record.json'), 'utf8'))[key];
+  await cluster.etcdctl('put', key, JSON.stringify(record).replace(record.backups[0], name));
+  assert.equal(await countLossWarnings(on('cp-2')), 0);
+});
+
+test('a deleted Node is no loss if the nodes mount one share', async () => {
+  const { on, add, remove } = createNodes('share');
+  const onShare = (node: string) => ({
+    ...on(node),
+    BACKUP_STORE: join(disk, 'share'),
+    BACKUP_KEEP_LAST: '1',
+  });
+  await add('cp-1', 'cp-2');
+  await backUp(onShare('cp-1'));
+  await remove('cp-1');
+  // The first run prunes the backup of the deleted Node.
+  for (const _ of [1, 2]) assert.equal(await countLossWarnings(onShare('cp-2')), 0);
 });
 
 test("every record counts if etcd stores another cluster's Nodes", async () => {

@@ -1,0 +1,48 @@
+import { isComplete, readCatalog } from '../backup/catalog.ts';
+import type { BackupFacts } from '../backup/loss/formats.ts';
+import { readNodeRecords, selectRecords } from '../backup/loss/records.ts';
+import { ignoreStoreFailure } from '../errors.ts';
+import { ignoreEtcdError } from '../etcd/errors.ts';
+import { withAbort } from '../util/async.ts';
+import type { Run } from './context.ts';
+import {
+  describeGoneNodes,
+  findBackupsElsewhere,
+  isOnNodeDisks,
+  readReportedBackups,
+  recordReportedBackups,
+} from './emptied-store.ts';
+import { withStoreLimit } from './preview.ts';
+
+const LISTING_TIMEOUT_MS = 30_000;
+
+/**
+ * Warns once of each deleted Node that had backups on its disk. Call it before the node's record is written, which deletes
+ * expired records. A rescue leaves it to the next run, because the guard decides what the chat hears of a rescue.
+ */
+export async function warnOfGoneNodes(run: Run): Promise<void> {
+  const { client, cluster, config, isRescue } = run;
+  const acceptsWrites = cluster.leaderId !== undefined && client.unsupported === undefined;
+  if (config.backup.enabled && isOnNodeDisks(run) && acceptsWrites && !isRescue)
+    await warnAndRecord(run).catch(ignoreEtcdError);
+}
+
+async function warnAndRecord(run: Run): Promise<void> {
+  const { client, cluster, clusterName, recorder, signal } = run;
+  const ids = [client.id, ...(cluster.lineage?.predecessors ?? [])];
+  const records = selectRecords(await withAbort(readNodeRecords(client), signal), clusterName, ids);
+  const { gone } = await findBackupsElsewhere(run, records);
+  const reported = gone.length > 0 ? await readReportedBackups(run) : [];
+  const unreported = gone.filter(({ name }) => !reported.includes(name));
+  if (unreported.length === 0) return;
+
+  const missing = await omitStored(run, unreported);
+  if (missing.length > 0) recorder.warnAndLog('backups-lost', describeGoneNodes(missing));
+  await withAbort(recordReportedBackups(run, gone), signal);
+}
+
+/** The nodes may mount one share at the same path, or someone has copied the backups here. */
+async function omitStored({ store }: Run, backups: readonly BackupFacts[]): Promise<BackupFacts[]> {
+  const listing = await withStoreLimit(LISTING_TIMEOUT_MS, store, readCatalog).catch(ignoreStoreFailure);
+  return backups.filter(({ name }) => !listing?.some((entry) => entry.name === name && isComplete(entry)));
+}
