@@ -71,7 +71,7 @@ export const RUN_METRICS: readonly Metric<Report>[] = [
   },
   {
     name: 'store_limited',
-    help: 'Whether a full disk made the last run replace a backup that the rules keep, or use the soft reserve: 1 or 0.',
+    help: 'Whether a shared disk has room for fewer backups than the rules keep: 1 or 0.',
     values: ({ backup, limitedBySpace }) => [[backup && (limitedBySpace ? 1 : 0)]],
   },
   {

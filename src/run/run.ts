@@ -82,7 +82,7 @@ async function runSteps(run: Run): Promise<void> {
   const isAnnounced = await announceBackup(run, guarantee);
   const isMarked = await writeMark(run);
   await recorder.tryPlanned('prune', run.plan.steps.prune, () => prune(run, guarantee, losses));
-  await warnOfSmallStore({ ...run, losses });
+  await warnOfSmallStore({ ...run, losses }, guarantee);
   await recorder.runUnreported('statistics', () => collectStatistics(run));
   if (config.isBackupOnly || guarantee === undefined) return recorder.recordUnchanged(run.plan);
 

@@ -93,7 +93,10 @@ async function listCounted(repository: OwnRepository, entries: readonly CatalogE
 }
 
 /** How many backups the store has room for. Infinite while their size is unknown. */
-export function countFittingBackups({ free, hard, soft, next, nextAtMost, backups }: Space): number {
+export function countFittingBackups(
+  space: Omit<Space, 'backups'> & { backups: readonly Pick<Manifest, 'stored'>[] },
+): number {
+  const { free, hard, soft, next, nextAtMost, backups } = space;
   if (next === undefined) return Infinity;
   const sizes = backups.map(({ stored }) => stored.size);
   // On a shared disk, a little growth fails no backup, so it needs no margin.

@@ -1,3 +1,4 @@
+import { estimateKept } from '../../backup/capacity.ts';
 import type { LossDecision } from '../../backup/loss/decide.ts';
 import type { Manifest } from '../../backup/manifest.ts';
 import { findOutdated } from '../../backup/prune.ts';
@@ -5,7 +6,7 @@ import { sortByFinestRule } from '../../backup/retention.ts';
 import type { KeepPolicy } from '../../config/config.ts';
 import { type Run, toRepository } from '../context.ts';
 import { previewRetention } from '../preview.ts';
-import { measureIfTight, sumSizes } from './measure.ts';
+import { countAmple, countFittingBackups, measureIfTight, sumSizes } from './measure.ts';
 import { removeOld } from './room.ts';
 
 // A disk that etcd or kubelet shares stops the store from growing, and never shrinks it.
@@ -19,9 +20,10 @@ const ONLY_NEWEST: KeepPolicy = { last: 1, hourly: 0, daily: 0, weekly: 0, month
  */
 export async function replaceOne(run: Run, own: Manifest, losses: LossDecision | undefined) {
   const { deletedFirst, hasReplaced } = run.recorder.state;
-  // A held backup and a rescue backup add no scheduled one.
-  if (!losses || own.hold !== undefined || own.rescue || deletedFirst?.hasScheduled || hasReplaced)
+  // A held backup adds no scheduled one.
+  if (!losses || !own.isStoreShort || own.hold !== undefined || deletedFirst?.hasScheduled || hasReplaced)
     return false;
+  // That flag rests on an estimate of the rules, so only the free space decides.
   const space = await measureIfTight(run, 2);
   if (!space?.soft || space.free - own.stored.size >= space.soft.bytes) return false;
 
@@ -39,13 +41,18 @@ export async function replaceOne(run: Run, own: Manifest, losses: LossDecision |
   return removed.length > 0;
 }
 
-/** Predicts, for the manifest of a backup that is not yet published, whether its run will report `limitedBySpace`. */
+/**
+ * Whether fewer backups fit on a shared disk than the rules keep, once a backup that is not yet published has been added, and the
+ * outdated ones are gone. Its manifest records that as `isStoreShort`, which the replacement, the report and the next run follow.
+ */
 export async function predictLimit(run: Run, own: Manifest, losses: LossDecision | undefined) {
   const { store, config, cluster } = run;
-  const space = own.rescue ? undefined : await measureIfTight(run, 2);
+  const { keep } = config.backup;
+  const space = own.rescue ? undefined : await measureIfTight(run, countAmple(run));
   if (!space?.soft) return false;
-  const planned = { config, cluster, keep: config.backup.keep, lost: Promise.resolve(losses) };
-  const { remove, hasScheduled } = await previewRetention(store, planned);
-  const needed = hasScheduled || own.hold !== undefined ? 0 : own.stored.size;
-  return space.free + sumSizes(remove) - needed < space.soft.bytes;
+  const { remove } = await previewRetention(store, { config, cluster, keep, lost: Promise.resolve(losses) });
+  const staying = space.backups.filter(({ name }) => !remove.some((entry) => entry.name === name));
+  const backups = own.hold === undefined ? [own, ...staying] : staying;
+  const after = { ...space, free: space.free + sumSizes(remove), next: own.stored.size, backups };
+  return countFittingBackups(after) < Math.max(estimateKept(keep), backups.length);
 }

@@ -5,6 +5,7 @@ import { FREE_UP_SPACE } from '../../storage/store.ts';
 import { DAY_MS } from '../../util/async.ts';
 import { formatBytes, pluralize } from '../../util/format.ts';
 import type { Run } from '../context.ts';
+import type { BackupGuarantee } from '../gate.ts';
 import { withStoreLimit } from '../preview.ts';
 import {
   countAmple,
@@ -96,34 +97,37 @@ async function predictWarning(target: Target, space: Space): Promise<Diagnostic 
 
 const toWeek = (time: string | Date): number => Math.floor(new Date(time).getTime() / (7 * DAY_MS));
 
-/** Reports that the run has replaced a backup that the rules keep, or has used the soft reserve. @returns whether it has */
-function reportLimit(run: Target & Pick<Run, 'recorder'>, { free, backups }: Space, soft: Reserve): boolean {
+/** Reports that a shared disk has room for fewer backups than the rules keep. */
+function reportLimit(run: Target & Pick<Run, 'recorder'>, space: Space, soft: Reserve): void {
+  const { free, backups } = space;
   const { hasReplaced = false, backup: own } = run.recorder.state;
-  const isInReserve = free < soft.bytes;
-  if (own === undefined || run.isRescue || !(hasReplaced || isInReserve)) return false;
   const estimate = estimateKept(run.config.backup.keep);
   const wanted = estimate && Math.max(estimate, backups.length + Number(hasReplaced));
-  const state = isInReserve ? `${formatBytes(soft.bytes - free)} of the reserve are used` : 'it is full';
-  const previous = backups.find(({ name }) => name !== own.name);
+  const used = free < soft.bytes ? `, and ${formatBytes(soft.bytes - free)} of that are used` : '';
+  const previous = backups.find(({ name }) => name !== own?.name);
   const isNew = !previous?.isStoreShort || toWeek(previous.startedAt) !== toWeek(new Date());
   run.recorder.record({ limitedBySpace: { backups: backups.length, wanted, isNew } });
   run.recorder.warnFirst(
     'store-full',
-    `${describeStore(run)} keeps ${pluralize(backups.length, 'backup')}, and ${describeRules(wanted)}: ${state}, ` +
-      `and ${describeReserve(soft)}. ${ON_SHARED_DISK}`,
+    `${describeStore(run)} has room for ${pluralize(countFittingBackups(space), 'backup')}, but ${describeRules(wanted)}: ` +
+      `${describeReserve(soft)}${used}. ${ON_SHARED_DISK}`,
   );
-  return true;
 }
 
 /** Adds the warning about space to the report of a run or a dry run. */
-export async function warnOfSmallStore(run: Target & Pick<Run, 'recorder'>): Promise<void> {
+export async function warnOfSmallStore(
+  run: Target & Pick<Run, 'recorder'>,
+  own?: BackupGuarantee,
+): Promise<void> {
   const { enabled, timeoutMs } = run.config.backup;
   if (!enabled) return;
   const warning = await withStoreLimit(timeoutMs, run.store, async (store) => {
     const target = { ...run, store };
     const space = await measureIfTight(target, countAmple(target));
-    if (space === undefined || (space.soft && reportLimit(target, space, space.soft))) return undefined;
-    return predictWarning(target, space);
+    if (!(space?.soft && own?.kind === 'verified' && own.manifest.isStoreShort))
+      return space && predictWarning(target, space);
+    reportLimit(target, space, space.soft);
+    return undefined;
   }).catch(ignoreStoreFailure);
   if (warning !== undefined) run.recorder.warn(warning.code, warning.message);
 }
