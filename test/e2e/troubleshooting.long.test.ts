@@ -220,23 +220,18 @@ test("runs names a sidecar that does not exit, and the manual's annotation lets 
   assert.equal((await waitForJob(node, 'native')).type, 'Complete');
 });
 
-for (const [index, fix] of [
-  `-n ${NAMESPACE} delete pods --selector=job-name=stuck-0 --force --grace-period=0`,
-  'delete node dead',
-].entries())
-  test(`a Job on a dead node stays active until kubectl ${fix}`, async () => {
-    const name = `stuck-${index}`;
-    await apply(node, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'dead' } });
-    await createChangedJob(name, (spec) => {
-      spec.activeDeadlineSeconds = 2;
-      spec.template.spec['nodeName'] = 'dead';
-    });
-    await waitForDescription(node, name, /Terminating/);
-    const conditions = '--output=jsonpath={.status.conditions[*].type}';
-    assert.doesNotMatch(await node.kubectl('-n', NAMESPACE, 'get', `job/${name}`, conditions), /Failed/);
-    await type(`kubectl ${fix}`);
-    assert.equal((await waitForJob(node, name)).type, 'Failed');
+test('a Job on a dead node stays active until its Node is deleted', async () => {
+  await apply(node, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'dead' } });
+  await createChangedJob('stuck', (spec) => {
+    spec.activeDeadlineSeconds = 2;
+    spec.template.spec['nodeName'] = 'dead';
   });
+  await waitForDescription(node, 'stuck', /Terminating/);
+  const conditions = '--output=jsonpath={.status.conditions[*].type}';
+  assert.doesNotMatch(await node.kubectl('-n', NAMESPACE, 'get', 'job/stuck', conditions), /Failed/);
+  await type('kubectl delete node dead');
+  assert.equal((await waitForJob(node, 'stuck')).type, 'Failed');
+});
 
 test('Helm accepts the value that it has quoted', async () => {
   const drill = { ageIdentity: { existingSecret: '' } };

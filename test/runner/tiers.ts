@@ -93,6 +93,7 @@ export const TIERS = {
       'k3s-several.long',
       'kubeadm-advice.long',
       'kubeadm-burst.long',
+      'kubeadm-dead-node.long',
       'kubeadm-node-disks.long',
       'kubeadm-nospace.long',
       'kubeadm-older-backup.long',
