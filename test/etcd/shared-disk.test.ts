@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { setAlarm } from '../support/etcd/alarm.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
+import { runProgram } from '../support/process/run-program.ts';
 import { assertSteps } from '../support/run/assertions.ts';
 import { createNode, DATA } from '../support/run/shared-disk.ts';
 import { WITH_LOOP } from '../support/stores/ext4-disk.ts';
@@ -45,3 +46,18 @@ test(
     assert.match(await readFile(env.METRICS_TEXTFILE, 'utf8'), IS_LIMITED);
   },
 );
+
+test('a backup that cannot be replaced fails the step prune', WITH_LOOP, async (t) => {
+  await using node = await createNode(t);
+  await node.passNights(3);
+  await node.leave(0.15, 0.5);
+  const directory = join(String(node.env.BACKUP_STORE), 'prod');
+  const files = (await readdir(directory)).map((name) => join(directory, name));
+  await runProgram('chattr', ['+i', ...files]);
+  node.wait(24);
+  const report = await node.run();
+  await runProgram('chattr', ['-i', ...files]);
+  assert.equal(report.exitCode, 5);
+  assertSteps(report, { backup: 'done', prune: 'failed' });
+  assert.equal((await node.list()).length, 4);
+});

@@ -16,16 +16,16 @@ const ONLY_NEWEST: KeepPolicy = { last: 1, hourly: 0, daily: 0, weekly: 0, month
 /**
  * Deletes one scheduled backup if another like the run's verified one would use the soft reserve. Call it only if the rules have
  * deleted no scheduled backup. The previous backup stays, and so does any that is kept for another reason than the rules.
- * @returns whether it has deleted one
+ * @returns undefined if none has to go
  */
 export async function replaceOne(run: Run, own: Manifest, losses: LossDecision | undefined) {
   const { deletedFirst, hasReplaced } = run.recorder.state;
   // A held backup adds no scheduled one.
   if (!losses || !own.isStoreShort || own.hold !== undefined || deletedFirst?.hasScheduled || hasReplaced)
-    return false;
+    return undefined;
   // That flag rests on an estimate of the rules, so only the free space decides.
   const space = await measureIfTight(run, 2);
-  if (!space?.soft || space.free - own.stored.size >= space.soft.bytes) return false;
+  if (!space?.soft || space.free - own.stored.size >= space.soft.bytes) return undefined;
 
   const retention = { keep: ONLY_NEWEST, now: new Date(), own: own.name, losses: losses.first };
   const unprotected = new Set(
@@ -36,9 +36,9 @@ export async function replaceOne(run: Run, own: Manifest, losses: LossDecision |
   const candidates = sortByFinestRule(scheduled, run.config.backup.keep).filter(
     ({ name }) => unprotected.has(name) && !spared.includes(name),
   );
-  const { removed } = await removeOld(run, candidates.slice(0, 1));
-  run.recorder.record({ hasReplaced: removed.length > 0 });
-  return removed.length > 0;
+  const result = await removeOld(run, candidates.slice(0, 1));
+  run.recorder.record({ hasReplaced: result.removed.length > 0 });
+  return result;
 }
 
 /**

@@ -76,27 +76,16 @@ async function deleteOutdated(
   await removeBackups(store, outdated.stale, { keepReleases }); // if one stays, a later run tries again
   for (const name of removed) log.info({ backupName: name }, 'old backup deleted');
   if (left > 0) log.info({ backups: left }, 'more old backups than one run deletes, left to later runs');
-  const retained = failures.flatMap(({ name, error }) =>
-    error instanceof RetainedError ? [{ name, error }] : [],
-  );
-  for (const { name, error } of retained.slice(0, NAMED_IN_LOG))
-    log.info({ backupName: name, reason: error.message }, 'old backup kept by the store');
-  const [first] = failures.filter(({ error }) => !(error instanceof RetainedError));
-  if (first !== undefined) {
-    throw new Failure(
-      'step',
-      first.error.errorCode,
-      `${pluralize(failures.length - retained.length, 'old backup')} could not be deleted, so the store will fill: ${first.name}: ${first.error.message}`,
-      { cause: first.error },
-    );
-  }
+  const retained = requireDeleted(failures, log);
   const uncounted = [
     ...(held.length > 0 ? [`${held.length} held`] : []),
     ...(rescues.length > 0 ? [pluralize(rescues.length, 'rescue backup')] : []),
   ];
   const ofThem = uncounted.length > 0 ? ` (${uncounted.join(', ')})` : '';
   const later = left > 0 ? `, ${left} left to later runs` : '';
-  const replaced = Number(!outdated.hasScheduled && (await replaceOne(run, manifest, losses)));
+  const replacement = outdated.hasScheduled ? undefined : await replaceOne(run, manifest, losses);
+  requireDeleted(replacement?.failures ?? [], log);
+  const replaced = replacement?.removed.length ?? 0;
   const deleted = removed.length + replaced;
   recorder.record({ backups: kept - replaced + retained.length + left });
   const isFew = deleted === removed.length && deleted > 0 && deleted <= NAMED_IN_REPORT;
@@ -107,6 +96,23 @@ async function deleteOutdated(
 
 /** Backups that no rule keeps, but that the store does not let this run delete. */
 type Retained = readonly { name: string; error: RetainedError }[];
+
+/** @throws Failure `step` if a deletion has failed, unless the store retains that backup */
+function requireDeleted(failures: Awaited<ReturnType<typeof removeBackups>>['failures'], log: Log): Retained {
+  const retained = failures.flatMap(({ name, error }) =>
+    error instanceof RetainedError ? [{ name, error }] : [],
+  );
+  for (const { name, error } of retained.slice(0, NAMED_IN_LOG))
+    log.info({ backupName: name, reason: error.message }, 'old backup kept by the store');
+  const first = failures.find(({ error }) => !(error instanceof RetainedError));
+  if (first === undefined) return retained;
+  throw new Failure(
+    'step',
+    first.error.errorCode,
+    `${pluralize(failures.length - retained.length, 'old backup')} could not be deleted, so the store will fill: ${first.name}: ${first.error.message}`,
+    { cause: first.error },
+  );
+}
 
 function describeRetained(retained: Retained): string {
   if (retained.length === 0) return '';
