@@ -79,6 +79,7 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     await node.leave(0.15, 0.5);
     await node.passNights(6);
     assert.equal((await node.list()).length, 2);
+    assert.ok(node.reports.every(({ limitedBySpace }) => limitedBySpace));
     assert.ok(node.chat.take().length > 0);
   });
 
@@ -164,8 +165,9 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     }
     assert.deepEqual((await node.list()).slice(0, -3), scheduled);
     assert.ok(!(await node.isAbove(0.15)));
-    await node.passNights(1);
     assert.ok(node.reports.every(({ limitedBySpace }) => limitedBySpace === undefined));
+    await node.passNights(1);
+    assert.equal((await node.list()).length, scheduled.length);
     await node.passNights(NIGHTS - 13);
     assert.ok((await node.list()).length >= 9 && (await node.isAbove(0.15)));
   });

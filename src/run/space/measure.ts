@@ -13,6 +13,8 @@ export interface Target extends Pick<Run, 'store' | 'config' | 'cluster'> {
   /** A prediction can do without it, but a deletion cannot. */
   losses?: LossDecision | undefined;
   isRescue?: boolean | undefined;
+  /** The size of a backup that is written, but not listed yet. */
+  pendingBytes?: number;
 }
 
 type Counted = Pick<
@@ -56,7 +58,7 @@ export async function findTightSpace(target: Target, more: number) {
   // No size of the backups makes the reserves larger than that, so a large store need not be listed.
   if (isAmple(await read(Infinity))) return undefined;
   const entries = (await readCatalog(store)).filter(isComplete);
-  const reserves = await read(sumSizes(entries));
+  const reserves = await read(sumSizes(entries) + (target.pendingBytes ?? 0));
   return isAmple(reserves) ? undefined : { dbSize, free, entries, ...reserves };
 }
 

@@ -20,10 +20,9 @@ const ONLY_NEWEST: KeepPolicy = { last: 1, hourly: 0, daily: 0, weekly: 0, month
  */
 export async function replaceOne(run: Run, own: Manifest, losses: LossDecision | undefined) {
   const { deletedFirst, hasReplaced } = run.recorder.state;
-  // A held backup adds no scheduled one.
-  if (!losses || !own.isStoreShort || own.hold !== undefined || deletedFirst?.hasScheduled || hasReplaced)
+  // A held backup and a rescue backup add no scheduled one.
+  if (!losses || own.hold !== undefined || own.rescue || deletedFirst?.hasScheduled || hasReplaced)
     return undefined;
-  // That flag rests on an estimate of the rules, so only the free space decides.
   const space = await measureIfTight(run, 2);
   if (!space?.soft || space.free - own.stored.size >= space.soft.bytes) return undefined;
 
@@ -43,12 +42,15 @@ export async function replaceOne(run: Run, own: Manifest, losses: LossDecision |
 
 /**
  * Whether fewer backups fit on a shared disk than the rules keep, once a backup that is not yet published has been added, and the
- * outdated ones are gone. Its manifest records that as `isStoreShort`, which the replacement, the report and the next run follow.
+ * outdated ones are gone. Its manifest records that as `isStoreShort`, for the report and the next run.
+ * It rests on an estimate of the rules, so it deletes nothing.
  */
 export async function predictLimit(run: Run, own: Manifest, losses: LossDecision | undefined) {
   const { store, config, cluster } = run;
   const { keep } = config.backup;
-  const space = own.rescue ? undefined : await measureIfTight(run, countAmple(run));
+  const space = own.rescue
+    ? undefined
+    : await measureIfTight({ ...run, pendingBytes: own.stored.size }, countAmple(run));
   if (!space?.soft) return false;
   const { remove } = await previewRetention(store, { config, cluster, keep, lost: Promise.resolve(losses) });
   const staying = space.backups.filter(({ name }) => !remove.some((entry) => entry.name === name));

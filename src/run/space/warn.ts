@@ -124,8 +124,10 @@ export async function warnOfSmallStore(
   const warning = await withStoreLimit(timeoutMs, run.store, async (store) => {
     const target = { ...run, store };
     const space = await measureIfTight(target, countAmple(target));
-    if (!(space?.soft && own?.kind === 'verified' && own.manifest.isStoreShort))
-      return space && predictWarning(target, space);
+    // Other files can have grown since the prediction.
+    const isLimited =
+      (own?.kind === 'verified' && own.manifest.isStoreShort) || run.recorder.state.hasReplaced;
+    if (!space?.soft || !isLimited) return space && predictWarning(target, space);
     reportLimit(target, space, space.soft);
     return undefined;
   }).catch(ignoreStoreFailure);
