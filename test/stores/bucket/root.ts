@@ -18,9 +18,12 @@ export function openRoot(config: Bucket): Root {
     openBucket({ config: { ...config, prefix: dirname(key) }, cluster: basename(key), signal: neverAbort() });
 
   async function listUploads(): Promise<string[]> {
-    const Prefix = toKey('prod/');
-    const response = await sdk?.send(new ListMultipartUploadsCommand({ Bucket: config.bucket, Prefix }));
-    return (response?.Uploads ?? []).map(({ Key = '' }) => Key.slice(Prefix.length));
+    const prefix = toKey('prod/');
+    // MinIO takes a prefix for the complete name of an object.
+    const response = await sdk?.send(new ListMultipartUploadsCommand({ Bucket: config.bucket }));
+    return (response?.Uploads ?? []).flatMap(({ Key = '' }) =>
+      Key.startsWith(prefix) ? Key.slice(prefix.length) : [],
+    );
   }
 
   async function clear(): Promise<void> {

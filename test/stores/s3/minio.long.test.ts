@@ -85,6 +85,13 @@ describe('MinIO', { skip: spawnSync('micromamba', ['--version']).status !== 0 &&
   });
   after(() => stack.disposeAsync());
 
+  test('the conformance suite passes', async () => {
+    await server.mc('mb', 'minio/conformance');
+    const args = [join(import.meta.dirname, '../bucket/main.ts'), 's3://conformance?forcePathStyle=true'];
+    const options = { env: plainEnv(server.env), timeoutMs: 180_000 };
+    assert.match(await runProgram(process.execPath, args, options), / pass [1-9]/);
+  });
+
   for (const [bucket, query] of [
     ['compliance', LOCK],
     ['default-retention', ''],
