@@ -23,15 +23,16 @@ test('no heartbeat has text from a key, however the run ends', async () => {
   const { cluster } = proxied;
   for (const prefix of PREFIXES) await fill(cluster, { prefix: prefix + MARKER, keys: 600, valueBytes: 10 });
 
-  async function assertNoText(code: string | undefined, more = {}, command = 'run'): Promise<void> {
+  async function assertNoText(code: string | undefined, more = {}, command = 'run') {
     await waitForNextSecond();
     const url = monitor.env.NOTIFY_WEBHOOK_URL;
     const env = proxied.env({ HEARTBEAT_URL: url, BACKUP_HEARTBEAT_URL: url, ...more });
-    await runJob(env, { args: [command] });
+    const result = await runJob(env, { args: [command] });
     const [body = assert.fail(`no heartbeat for ${code}`)] = monitor.take();
     assert.doesNotMatch(JSON.stringify(body), new RegExp(MARKER), code);
     const codes = [body['errorCode'], body['problemCodes'], body['warningCodes']].flat();
     assert.ok(codes.includes(code), `${code} in ${JSON.stringify(body)}`);
+    return result;
   }
 
   await assertNoText(undefined);
@@ -55,12 +56,11 @@ test('no heartbeat has text from a key, however the run ends', async () => {
     for (let key = 0; ; key += 1)
       await cluster.etcdctl('put', `/registry/configmaps/${MARKER}/${key}`, 'x'.repeat(100_000));
   }, /space exceeded/);
-  await assertNoText('etcd-nospace');
-  // The control: the advice in the report does name the namespace.
-  await waitForNextSecond();
-  const { warnings, steps } = getReport(await runJob(proxied.env({})));
-  assert.match(JSON.stringify([warnings, steps]), new RegExp(MARKER));
   await assertNoText('etcd-nospace', {}, 'backup');
+  // The control: the advice in the report does name the namespace.
+  const { warnings, steps } = getReport(await assertNoText('etcd-nospace'));
+  assert.match(JSON.stringify([warnings, steps]), new RegExp(MARKER));
+  await setAlarm(cluster, 'NOSPACE');
   await assertNoText('etcd-nospace', {}, 'guard');
   await setAlarm(cluster, 'CORRUPT');
   await assertNoText('members-differ');
