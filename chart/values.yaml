@@ -351,7 +351,7 @@ defrag:
 
 guard:
   # -- Start a run if etcd is nearly full. A second CronJob checks the quota usage. Within 24 hours of a defragmentation, it usually
-  # only compacts or warns. Requires `compaction` or `defrag`. Without `defrag`, it starts no run before NOSPACE.
+  # only compacts or warns. Requires `compaction` or `defrag`. Without `defrag`, it starts a run only at or just before NOSPACE.
   enabled: true
   # -- Cron schedule of the checks. If empty, every ten minutes. If etcd is nearly full or is filling up, a check stays until the next one is due, unless it mounts a ReadWriteOnce PVC.
   # As a rough estimate, Kubernetes writes 120 kB to etcd for each
@@ -360,7 +360,7 @@ guard:
   schedule: ""
   # -- Quota usage that starts a run. A number from 0 to 1, where 0 means any. Defaults to `defrag.quotaUsage`. With 0.5, the
   # guard can compact and defragment when the file fills 50 % of the quota. It still respects `compaction.retention` and
-  # `defrag.maxPause`, until the file reaches `defrag.quotaUsage` or NOSPACE is active.
+  # `defrag.maxPause`, until the file reaches `defrag.quotaUsage` or NOSPACE is near. Runs and `status` warn from this usage too.
   quotaUsage: ""
   # -- Usual pause between the guard's runs. The guard can start a run sooner, for example if etcd is almost full. For the
   # exceptions, see "The guard" in docs/operations.md.

@@ -73,7 +73,7 @@ export const CODE_GROUPS = {
     'config-suspicious': ['A setting is allowed, but is probably a mistake.', 'Change the setting as the message says.'],
     'certificate-expiring': ['A certificate expires within 14 days, or is not valid now.', 'Renew it, or correct the clock. With kubeadm, [renew all certificates](operations.md#renew-certificates).'],
     'store-misplaced': ['Backups are in a place where they are not found or can be lost.', 'Follow the message. See [directories that a reboot erases](stores.md#directories-that-a-reboot-erases), and [lost backups](backups.md#lost-backups).'],
-    'backups-lost': ['The store has no backup, but etcd has a record that it had some.', '[Find the cause](stores.md#backups-that-are-gone). If the store has no new backup yet, start a run.'],
+    'backups-lost': ['The store has lost its backups, or a Node that had some was deleted.', '[Find the cause](stores.md#backups-that-are-gone). If the store has no new backup yet, start a run.'],
     'backup-files-missing': ['Some `BACKUP_FILES` were not stored.', 'Check the paths and their permissions.'],
     'etcd-auth-disabled': ['A password is set, but authentication is not enabled.', 'Remove the password, or run `etcdctl auth enable`.'],
     'etcd-empty': ['etcd or its backup has no keys.', 'Check the endpoints. Snapshots do not include v2 data.'],

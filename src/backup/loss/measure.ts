@@ -5,8 +5,6 @@ import { ALWAYS_LISTED, isRoutine, ROUTINE_RESOURCES } from '../../util/routine-
 import type { BackupFacts, Loss } from './formats.ts';
 import { pairApplications, selectKnownResources } from './tenants.ts';
 
-export { isRoutine };
-
 // Measures a loss in two ways: by all keys that nothing recreates, and by the applications, which Kubernetes' own keys and
 // those of add-ons can outnumber. An unknown resource may be valuable, so it counts.
 
