@@ -149,7 +149,7 @@ const FIELDS = object({
   hold: optional(STRING),
   /** Whether `guard` started the run; missing if not. */
   rescue: FLAG,
-  /** What that run began with: `nospace`, `write-loop` or `nearly-full`. Missing in backups of earlier versions. */
+  /** What that run had found by the end of the backup: `nospace`, `write-loop` or `nearly-full`. Missing in backups of earlier versions. */
   rescueCause: optional(STRING),
   /** The run's forecast, without `daysUntilFull` if that is over a year. Missing if it had none, and in backups of earlier versions. */
   forecast: optional(object({ daysUntilFull: optional(z.number('a number')) })),

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { floodUntilFull } from '../../support/etcd/nearly-full.ts';
 import { startLoopCluster } from '../../support/etcd/write-loop.ts';
 import { runJson } from '../../support/process/run-command.ts';
-import { runJob } from '../../support/process/run-job.ts';
-import { isNearlyFullWarning } from '../../support/run/log-lines.ts';
+import { runJob, startJob } from '../../support/process/run-job.ts';
+import { hasMessage, isNearlyFullWarning } from '../../support/run/log-lines.ts';
 import { getReport } from '../../support/run/report.ts';
 
 // All sizes are percent of the quota.
@@ -59,6 +60,18 @@ describe('a write loop', { concurrency: 2 }, () => {
     );
     assert.partialDeepStrictEqual(reports, [{ exitCode: 4 }]);
     assert.ok((await etcd.readSizes()).inUse > 80);
+  });
+
+  test('status shows NOSPACE that began during the backup of a rescue', async () => {
+    await using etcd = await startLoopCluster({ file: 88 });
+    await using job = await startJob(etcd.env, { args: ['guard', '--stay=1h'] });
+    const loop = etcd.write({ perMinute: 20, until: () => job.lines.some(hasMessage('starting a run')) });
+    await job.waitForLine(({ step }) => step === 'lock', 120_000);
+    job.kill('SIGSTOP');
+    await Promise.all([loop, floodUntilFull(etcd.cluster)]);
+    job.kill('SIGCONT');
+    await job.waitForLine(hasMessage('report'));
+    assert.partialDeepStrictEqual(await runJson(['status'], etcd.env), { lastRescue: { cause: 'nospace' } });
   });
 
   test('status shows a rescue at NOSPACE', async () => {

@@ -5,12 +5,12 @@ import type { Manifest } from '../../../backup/manifest.ts';
 import { type VerifiedBackup, WrongSnapshot } from '../../../backup/verify.ts';
 import { checkAnnouncedSize } from '../../../backup/write.ts';
 import { formatError, ignoreStoreFailure, listMessages } from '../../../errors.ts';
-import { wasAtNoSpace } from '../../../etcd/alarms.ts';
+import { isAtNoSpace, wasAtNoSpace } from '../../../etcd/alarms.ts';
 import type { Connection } from '../../../etcd/client/connection.ts';
 import { countKeys } from '../../../etcd/client/keys.ts';
-import { readStatus, readStatusOnce } from '../../../etcd/client/status.ts';
+import { listMemberAlarms, readStatus, readStatusOnce } from '../../../etcd/client/status.ts';
 import { toIdentity } from '../../../etcd/cluster/discover.ts';
-import { EtcdError } from '../../../etcd/errors.ts';
+import { EtcdError, ignoreEtcdError } from '../../../etcd/errors.ts';
 import { openSnapshot, type SnapshotStream } from '../../../etcd/snapshot/snapshot.ts';
 import { type Member, type MemberStatus, describeIdentityMismatch, isOutvoted } from '../../../etcd/types.ts';
 import { getQuota } from '../../plan/quota.ts';
@@ -96,6 +96,7 @@ export async function takeBackup(task: BackupTask): Promise<TakenBackup> {
       ...counts,
       ...(hash && { hashKV: hash }),
     });
+    if (task.isRescue) unchecked.rescueCause = await withAbort(findRescueCause(task), signal);
     const { manifest, losses } = await checkForLoss(task, unchecked, getSpareMs(task));
     Object.assign(manifest, await forecastFromBackups(task, manifest, getSpareMs(task)));
     if (await withAbort(predictLimit(task, manifest, losses), signal).catch(ignoreStoreFailure))
@@ -138,6 +139,14 @@ export const getFileOwner = ({ lock, client }: Run): string | undefined =>
 /** How long a verified backup waits for work that it can do without: half of the time left. The rest is for publishing and pruning. */
 const getSpareMs = ({ deadline }: LimitedRun): number =>
   Math.max(0, Math.floor((deadline - performance.now()) / 2));
+
+/** Reads the alarms again, because NOSPACE can begin during the backup. */
+async function findRescueCause(task: BackupTask): Promise<string> {
+  const status = await readStatusOnce(task.connection).catch(ignoreEtcdError);
+  if (wasAtNoSpace(task) || isAtNoSpace({ alarms: listMemberAlarms(status ? [{ status }] : []) }))
+    return 'nospace';
+  return task.config.compaction.isWriteLoop ? 'write-loop' : 'nearly-full';
+}
 
 /** What is read before the snapshot, which then has every write up to `revision`. */
 interface Origin {
@@ -208,7 +217,6 @@ function createManifest(
 ): Manifest {
   const { hashes } = cluster;
   const quota = getQuota(member, cluster, config);
-  const earlyCause = config.compaction.isWriteLoop ? 'write-loop' : 'nearly-full';
   return {
     format: 1,
     name,
@@ -236,7 +244,7 @@ function createManifest(
     ...(lock.identity && { lock: lock.identity }),
     ...(config.nodeName !== undefined && { node: config.nodeName }),
     ...(config.backup.hold !== undefined && { hold: config.backup.hold }),
-    ...(isRescue && { rescue: true, rescueCause: wasAtNoSpace({ cluster }) ? 'nospace' : earlyCause }),
+    ...(isRescue && { rescue: true }),
     ...(config.backup.overdueAfterMs !== undefined && { overdueAfterMs: config.backup.overdueAfterMs }),
     ...(hashes.kind === 'mismatch' && {
       oddMembers: Object.keys(hashes.byMember).filter((id) => isOutvoted(hashes, id)),
