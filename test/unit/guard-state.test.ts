@@ -110,7 +110,7 @@ interface Writes {
   backupSeconds?: number;
 }
 
-/** The sizes in use at which a guard finds, within an hour, that etcd is about to be full. */
+/** The sizes in use at which a guard finds, within a day, that etcd is about to be full. */
 function listLateRescues({
   perMinute,
   until = Infinity,
@@ -123,7 +123,11 @@ function listLateRescues({
   const everyMs = everySeconds * 1000;
   const rescues: number[] = [];
   let [state, from, since, file] = [createState('loop'), start, 0, start];
-  for (let now = 0; now < HOUR; now = Math.ceil(Math.min(now + everyMs, findProbeDeadline(state, everyMs)))) {
+  for (
+    let now = 0;
+    now < 24 * HOUR;
+    now = Math.ceil(Math.min(now + everyMs, findProbeDeadline(state, everyMs)))
+  ) {
     const inUse = Math.min(
       until,
       from + (perMinute * ((now - since) % (isSteady ? 300_000 : Infinity))) / 60_000,
