@@ -17,7 +17,7 @@ import { describeComparison } from '../run/plan/health.ts';
 import { describePause } from '../run/plan/pause.ts';
 import { createPlan, listAllWarnings } from '../run/plan/plan.ts';
 import { expectsChange, predictRun } from '../run/plan/predict.ts';
-import { adviseOnQuota, findFullestMember, formatQuotaUsage, needsWarning } from '../run/plan/quota.ts';
+import { adviseOnQuota, findFullestMember, formatQuotaUsage, getWarningUsage } from '../run/plan/quota.ts';
 import { readCluster } from '../run/steps/inspect.ts';
 import { DAY_MS } from '../util/async.ts';
 import { LOCK_KEY } from '../util/etcd-keys.ts';
@@ -161,7 +161,7 @@ function checkQuota(cluster: ClusterStatus, config: Config): Finding[] {
     return [failed('quota', 'etcd-nospace', message, EXIT.partial)];
   }
   if (fullest === undefined) return [skipped('quota', usage)];
-  if (!needsWarning(fullest, config)) return [passed('quota', usage)];
+  if (fullest.usage < getWarningUsage(config)) return [passed('quota', usage)];
   const advice = `${adviseOnRun(cluster, config)}, or ${adviseOnQuota(config)}`;
   const isOpen =
     createPlan(cluster, config).steps.defragment.do &&

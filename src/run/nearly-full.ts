@@ -9,7 +9,7 @@ import {
   findFullestMember,
   formatQuotaUsage,
   formatUsageCommand,
-  needsWarning,
+  getWarningUsage,
   TARGET_USAGE,
 } from './plan/quota.ts';
 import type { Report } from './report.ts';
@@ -33,7 +33,7 @@ export function warnIfStillFull(config: Config, { recorder }: RunContext): void 
   if (warnings.some(({ code }) => code === 'quota-nearly-full')) return;
   const cluster = { ...clusterStatus, members };
   const fullest = findFullestMember(cluster, config);
-  if (fullest === undefined || !needsWarning(fullest, config)) return;
+  if (fullest === undefined || fullest.usage < getWarningUsage(config)) return;
   const { quotaUsage } = config.guard;
   const isByGuard = quotaUsage > 0 && fullest.usage < TARGET_USAGE;
   const threshold = isByGuard ? `, and GUARD_QUOTA_USAGE is ${formatPercent(quotaUsage)}` : '';

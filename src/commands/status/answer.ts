@@ -13,7 +13,7 @@ import { toRepository } from '../../run/context.ts';
 import { readOwnRecords } from '../../run/knowledge.ts';
 import { listAllWarnings, type Plan } from '../../run/plan/plan.ts';
 import { predictRun } from '../../run/plan/predict.ts';
-import { findFullestMember, formatQuotaUsage, needsWarning } from '../../run/plan/quota.ts';
+import { findFullestMember, formatQuotaUsage, getWarningUsage } from '../../run/plan/quota.ts';
 import { predictShortage } from '../../run/space/warn.ts';
 import { openStore } from '../../storage/open.ts';
 import type { Store } from '../../storage/store.ts';
@@ -80,7 +80,7 @@ export function chooseVerdict(
     if (!step.do && step.status === 'refused')
       return act(`a run would refuse the ${name} step (etcd-upkeep help ${step.code})`);
   const fullest = findFullestMember(cluster, config);
-  if (fullest !== undefined && needsWarning(fullest, config))
+  if (fullest !== undefined && fullest.usage >= getWarningUsage(config))
     return act(`${formatQuotaUsage(fullest)}, so start a run, and follow its advice`);
   const warnings = listAllWarnings(plan).length;
   const but = warnings === 0 ? '' : `, but read the ${pluralize(warnings, 'warning')} above`;

@@ -25,6 +25,7 @@ import {
   IN_A_JOB,
   isTooFullToDisarm,
   NEARLY_FULL_USAGE,
+  getWarningUsage,
   TARGET_USAGE,
   THEN_DISARM,
 } from './quota.ts';
@@ -103,7 +104,8 @@ export function adviseOnRecentDeletion(
 ): string | undefined {
   const fullest = findFullestMember(cluster, config);
   const kept = fullest ? estimateKeptDeletions(fullest, inspected, usage) : 0;
-  if (!fullest || kept === 0 || fullest.status.dbSizeInUse - kept >= TARGET_USAGE * fullest.quotaBytes)
+  const goal = (fullest?.usage ?? 0) >= TARGET_USAGE ? TARGET_USAGE : getWarningUsage(config);
+  if (!fullest || kept === 0 || fullest.status.dbSizeInUse - kept >= goal * fullest.quotaBytes)
     return undefined;
   const step =
     cluster.compactRevKey.kind === 'known'

@@ -31,9 +31,9 @@ export const TARGET_USAGE = 0.9;
 /** From this part of a quota, the next few writes raise NOSPACE. So it is not disarmed, and no defragmentation may grow a file that far. */
 export const MAX_USAGE = 0.98;
 
-/** Whether a run, `status` and `check` warn of a file. They do if the guard does, unless its threshold is 0, which means any size. */
-export const needsWarning = ({ usage }: FullestMember, { guard }: Pick<Config, 'guard'>): boolean =>
-  usage >= Math.min(guard.quotaUsage || NEARLY_FULL_USAGE, TARGET_USAGE);
+/** From this usage a run, `status` and `check` warn, like the guard. Its threshold 0 means any size, which is no reason to warn. */
+export const getWarningUsage = ({ guard }: Pick<Config, 'guard'>): number =>
+  Math.min(guard.quotaUsage || NEARLY_FULL_USAGE, TARGET_USAGE);
 
 /** Whether a size is known to be at least this part of the quota. */
 export const reachesUsage = (bytes: number, quota: Quota, usage: number): boolean =>

@@ -80,7 +80,7 @@ test('the advice at NOSPACE names the run that must follow a higher quota', asyn
 test('a run that comes too early after a deletion says to wait, which then frees the space', async () => {
   await using steady = await startWithSecrets(91);
   const readAdvice = async () => {
-    const { warnings, warningCodes } = getReport(await steady.start('run'));
+    const { warnings, warningCodes } = getReport(await steady.start('run', { GUARD_QUOTA_USAGE: '0.9' }));
     return warnings[warningCodes.indexOf('quota-nearly-full')];
   };
   await steady.passIntervals(3, 2);
