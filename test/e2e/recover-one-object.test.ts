@@ -13,7 +13,7 @@ import { scratchFolder } from '../support/util/scratch-folder.ts';
 import { addBallast, type FullRelease, installFullRelease } from './full-release.ts';
 import { PAUSE } from './images.ts';
 import { buildCrd, buildNamespace, buildSecret } from './objects.ts';
-import { completeJob, NAMESPACE } from './release.ts';
+import { completeJob, NAMESPACE, RELEASE } from './release.ts';
 import { readRunbook, type Runbook } from './runbook.ts';
 
 /** Recovers deleted and changed objects with the commands of docs/recover-one-object.md, and full-values.yaml. */
@@ -84,11 +84,12 @@ test('a start that a LimitRange refuses fails with the reason, also if it is ter
   }
 });
 
-test('on a cluster with only control-plane nodes, the server starts', async () => {
+test('on a cluster with only control-plane nodes, the server starts and a drill succeeds', async () => {
   const taint = 'node-role.kubernetes.io/control-plane:NoSchedule';
   await node.kubectl('taint', 'nodes', '--all', taint);
   try {
     assert.match(await follow(START), /^shop +Active/m);
+    await completeJob(node, 'drill', `${RELEASE}-drill`);
   } finally {
     await node.kubectl('taint', 'nodes', '--all', `${taint}-`);
   }
