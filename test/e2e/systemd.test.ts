@@ -54,11 +54,14 @@ test('whatever reads the settings refuses a safeguard with export until it is co
     '/etc/etcd-upkeep.env',
     `${settings}\nCLUSTER_NAME=exported\nexport BACKUP_AGE_RECIPIENTS=${recipient}\n`,
   );
-  const inUnit = (file: string) =>
-    `systemd-run --quiet --pipe --wait -p EnvironmentFile=${file} env ${backUp}`;
+  async function addUnit(name: string, file: string): Promise<string> {
+    const unit = `[Service]\nType=oneshot\nEnvironmentFile=${file}\nExecStart=/usr/bin/env etcd-upkeep backup\nSyslogIdentifier=${name}\n`;
+    await host.write(`/etc/systemd/system/${name}.service`, unit);
+    return `systemctl start ${name} && journalctl --sync && journalctl -t ${name}`;
+  }
   for (const command of [
     `! ${backUp}`,
-    `! ${inUnit('/etc/etcd-upkeep.env')}`,
+    `! ${await addUnit('hourly', '/etc/etcd-upkeep.env')}`,
     '! systemctl start etcd-upkeep && journalctl --sync && journalctl -t etcd-upkeep',
   ]) {
     const output = await host.shell(command);
@@ -67,7 +70,7 @@ test('whatever reads the settings refuses a safeguard with export until it is co
   }
   await host.shell('test ! -e /var/backups/upkeep/exported');
   await host.write('/etc/other.env', `${settings}\nCLUSTER_NAME=other\n`);
-  assert.doesNotMatch(await host.shell(inUnit('/etc/other.env')), /BACKUP_AGE_RECIPIENTS/);
+  assert.doesNotMatch(await host.shell(await addUnit('other', '/etc/other.env')), /BACKUP_AGE_RECIPIENTS/);
 
   const corrected = await host.shell(`sed -i 's/^export //' /etc/etcd-upkeep.env; ${backUp}`);
   await host.write('/etc/etcd-upkeep.env', settings);
