@@ -11,6 +11,7 @@ import { toResourcePath } from '../util/etcd-keys.ts';
 import { formatDuration } from '../util/format.ts';
 import {
   computeLead,
+  findAssessmentLimit,
   findGrownUsage,
   findRecentOutage,
   isAboutToFill,
@@ -188,12 +189,14 @@ async function actNearQuota(
     probes: [state.probe ?? facts, facts],
     canStopLoop: state.mode !== 'once' && config.compaction.enabled && allowsShortening(config),
   };
-  const { kind, reason, reassessUsage, backupSpeed, ...found } = await assessRescue(
-    config,
-    seen,
-    log,
-    context.signal,
-  );
+  const limitMs = seen.canStopLoop ? findAssessmentLimit(state, facts, options.everyMs) : Infinity;
+  const limit = AbortSignal.any(limitMs < Infinity ? [AbortSignal.timeout(limitMs)] : []);
+  const signal = AbortSignal.any([context.signal, limit]);
+  const assessment = await assessRescue(config, seen, log, signal).catch((error: unknown) => {
+    if (!limit.aborted || context.signal.aborted) throw error;
+  });
+  if (assessment === undefined) return QUIET; // the next probe is due
+  const { kind, reason, reassessUsage, backupSpeed, ...found } = assessment;
   if (kind === 'run' || kind === 'compact') {
     const chosen = { ...config, defrag: { ...config.defrag, withheldFor: found.withheldFor } };
     const report = await rescue({ ...configuration, config: chosen }, options, reason);

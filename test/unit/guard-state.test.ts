@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import {
   computeTimeLeft,
+  findAssessmentLimit,
   findGrownUsage,
   findProbeDeadline,
   findRecentOutage,
@@ -88,6 +89,18 @@ test('a probe that has to show the pace comes within ten seconds, but a loop wai
     findProbeDeadline(recordCheck(createState(mode), fakeCheck(usage), HOUR, 4000), 60_000),
   );
   assert.deepEqual(deadlines, [10_000, 10_000, Infinity]);
+});
+
+test('an assessment has a limit only shortly before a write loop would have to be stopped', () => {
+  const first = fakeCheck(0.8);
+  const state = { ...recordCheck(createState('stay'), first, HOUR, 0), backupSpeed: Infinity };
+  const limits = [0.8, 0.801, 0.825, 0.9].map((usage) =>
+    findAssessmentLimit(state, { ...first.probe, at: first.probe.at + 15_000, usage, inUse: usage }, 15_000),
+  );
+  assert.deepEqual(
+    limits.map((ms) => Math.round(ms / 1000)),
+    [Infinity, Infinity, 75, Infinity],
+  );
 });
 
 test('only a single check does not wait for growth', () => {

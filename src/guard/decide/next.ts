@@ -67,6 +67,15 @@ export const isAboutToFill = (state: GuardState, probe: ProbeFacts, everyMs: num
   getFullAt(measurePace(state.probe, probe)) <= probe.at + computeLead(state, probe, everyMs) &&
   mayRunUrgently(state, probe.at);
 
+/**
+ * How long an assessment may take, because nothing probes meanwhile. It ends when a write loop would have to be stopped. Once
+ * that time has passed, the writes are no loop, and the assessment has no limit.
+ */
+export function findAssessmentLimit(state: GuardState, probe: ProbeFacts, everyMs: number): number {
+  const leftMs = getFullAt(measurePace(state.probe, probe)) - computeLead(state, probe, everyMs) - probe.at;
+  return leftMs > 0 && leftMs < MAX_LEAD_MS ? Math.ceil(leftMs) : Infinity;
+}
+
 /** The usage from which the file has grown since the last run; undefined if this process cannot see growth. */
 export const findGrownUsage = ({ mode, run }: GuardState, usage: number): number | undefined =>
   mode === 'once' ? undefined : addGrowth(Math.min(usage, run.lowestUsage));

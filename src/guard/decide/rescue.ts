@@ -233,7 +233,7 @@ const adviseOnPause = ({ defrag }: Policy): string =>
 
 const toPauseDecision = (sinceRescueMs: number, policy: Policy): RescueDecision => ({
   kind: 'pause',
-  reason: `the last run that the guard started${formatScope(policy)} was ${formatDuration(sinceRescueMs / 1000)} ago (GUARD_MIN_PAUSE)`,
+  reason: `the last rescue${formatScope(policy)} was ${formatDuration(sinceRescueMs / 1000)} ago (GUARD_MIN_PAUSE)`,
 });
 
 /** The loop may go on, and then needs the free pages again. */

@@ -4,8 +4,10 @@ import { floodUntilFull } from '../../support/etcd/nearly-full.ts';
 import { startLoopCluster } from '../../support/etcd/write-loop.ts';
 import { runJson } from '../../support/process/run-command.ts';
 import { runJob, startJob } from '../../support/process/run-job.ts';
+import { startS3Proxy } from '../../support/proxies/s3-proxy.ts';
 import { hasMessage, isNearlyFullWarning } from '../../support/run/log-lines.ts';
 import { getReport } from '../../support/run/report.ts';
+import { BUCKET, buildAwsEnv, startS3 } from '../../support/stores/s3-server.ts';
 
 // All sizes are percent of the quota.
 
@@ -28,6 +30,22 @@ describe('a write loop', { concurrency: 2 }, () => {
       assert.ok((await etcd.readSizes()).file < 97 && peak > 85, `${peak}`);
       assert.ok(etcd.hook.take().length <= 4);
     });
+
+  test('it is stopped although an assessment hangs', async () => {
+    await using etcd = await startLoopCluster({ file: 68 });
+    await using s3 = await startS3();
+    await using proxy = await startS3Proxy(s3.url);
+    proxy.fail(({ operation, count }) =>
+      operation === 'ListObjectsV2' && count === 0 ? { kind: 'hang' } : undefined,
+    );
+    const bucket = { ...buildAwsEnv(proxy.url), BACKUP_STORE: `s3://${BUCKET}`, CLUSTER_NAME: 'prod' };
+    const { refused, reports, lines } = await etcd.watch(
+      { perMinute: 20, until: (_, runs) => runs > 0 },
+      bucket,
+    );
+    assert.ok(!lines.some(hasMessage('earlier backups not read')));
+    assert.partialDeepStrictEqual([refused, reports], [0, [{ compaction: { windowFrom: 'write-loop' } }]]);
+  });
 
   test('one that stops at 88 keeps its window', async () => {
     await using etcd = await startLoopCluster({ size: 3 });
