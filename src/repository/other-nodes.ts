@@ -2,6 +2,7 @@ import { join, relative } from 'node:path';
 import { findAgeLimitMs, isOverdue } from '../backup/freshness.ts';
 import type { BackupFacts, NodeRecord } from '../backup/loss/formats.ts';
 import { compareNames, isOlder } from '../backup/loss/knowledge.ts';
+import { isAhead } from '../backup/validate.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
 import { formatWhen } from '../util/format.ts';
@@ -61,6 +62,7 @@ export function explainNewerBackup({ newest, records, node, hasPeers, now }: Nod
   const current = records
     .map((record) => record.newest)
     .filter(({ name }) => own === undefined || !isOlder(name, own.name))
+    .filter(({ startedAt }) => !isAhead({ at: new Date(startedAt) }, now.getTime()))
     .toSorted((a, b) => compareNames(b.name, a.name));
   const newer = current.find((one) => one.name !== own?.name && one.node !== (node ?? own?.node));
   if (newer !== undefined)
@@ -74,8 +76,19 @@ export function explainNewerBackup({ newest, records, node, hasPeers, now }: Nod
     : undefined;
 }
 
-/** Lists the members that a majority has disagreed with, unless a later run has found no difference. */
+/** Says why this backup may be the wrong copy. Without a majority, runs back up the members in turns. */
+export const explainUndecided = ({ oddMembers }: Pick<BackupFacts, 'oddMembers'>): string | undefined =>
+  oddMembers?.length === 0
+    ? 'the members differed when the newest backup was taken, and no majority agreed, so it may be the wrong copy. ' +
+      "Compare it with the one before, which can be another member's, with etcd-upkeep diff"
+    : undefined;
+
+/**
+ * Lists the members that a majority has disagreed with, unless a later run has found no difference. After a suspected loss there
+ * are none, because the majority may be the members that have started empty.
+ */
 export function listOddMembers(own: readonly BackupFacts[], records: readonly NodeRecord[]): string[] {
+  if (records.some(({ losses }) => losses.some(({ state }) => state === 'open'))) return [];
   const all = [...own, ...records.map(({ newest }) => newest)].toSorted((a, b) =>
     compareNames(b.name, a.name),
   );

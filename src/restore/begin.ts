@@ -47,7 +47,7 @@ import {
   describeRecoveryPlan,
   listNextSteps,
 } from './plan/text.ts';
-import { findOddMembers, refuseOlderBackup } from './preflight/better-data.ts';
+import { doubtfulBackupError, findOddMembers, refuseOlderBackup } from './preflight/better-data.ts';
 import { checkCertificates } from './preflight/certificates.ts';
 import { checkRequirements, planRestore } from './preflight/checks.ts';
 import { isOnAnotherDisk, refuseChangedDataDirectory } from './preflight/data-directory.ts';
@@ -108,6 +108,7 @@ async function planBackup(
   const which = await selectBackup(given, context);
   if (which === 'latest') await refuseOlderBackup(target, first, given, context);
   const snapshot = await findSnapshotOnNode(target.node, which, context);
+  if (which === 'latest' && snapshot.doubt) throw doubtfulBackupError(snapshot.doubt, snapshot.name, given);
   await checkRequirements([snapshot.name], context);
 
   const files = target.member.isUnprovisioned

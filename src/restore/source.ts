@@ -15,6 +15,7 @@ import { Failure, formatDiagnostic, getErrorCode, isFailure } from '../errors.ts
 import type { Lineage } from '../etcd/restore-keys.ts';
 import { AGE_KEY, findNodeStore, NODE_STORE } from '../repository/node-directory.ts';
 import { type ListedRepository, openRepository, withStoreTimeout } from '../repository/open.ts';
+import { explainUndecided } from '../repository/other-nodes.ts';
 import { noteLoss, pickManifest, suggestCopy, unusableBackupError } from '../repository/pick.ts';
 import { findEarlierBackups } from '../repository/previous-store.ts';
 import { verifyBackup } from '../repository/contents.ts';
@@ -37,6 +38,8 @@ export interface Snapshot {
   isLocal: boolean;
   /** Details from the manifest. Undefined for a file without one. */
   backup?: { cluster: string; clusterId?: string; takenAt: string; etcdVersion: string; location: string };
+  /** Why the backup may be the wrong copy. */
+  doubt?: string | undefined;
   /** What the next run compares the restored cluster with. Undefined for a file without a manifest. */
   source?: NonNullable<Lineage['source']>;
   /**
@@ -86,6 +89,7 @@ async function openBackup(which: string, context: CommandContext): Promise<Snaps
       etcdVersion,
       location: repository.store.location,
     },
+    doubt: explainUndecided(manifest),
     source: {
       cluster: cluster.name,
       ...(node !== undefined && { node }),

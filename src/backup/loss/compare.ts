@@ -52,12 +52,12 @@ export function describeMissingHistory(
   current: BackupFacts,
   isOtherHistory = false,
 ): string | undefined {
-  // Without a majority, runs take turns among members whose revisions differ.
-  const isAnyUndecided = [previous, current].some(({ oddMembers }) => oddMembers?.length === 0);
-  if (isAnyUndecided && previous.memberId !== current.memberId) return undefined;
   // Another ID can also be a cluster that shares the name, or a clone, whose revision a restore has raised.
   const isSameId = previous.cluster.id === current.cluster.id;
   const isSameCluster = areRelated(previous, current);
+  // Without a majority, runs take turns among members whose revisions differ.
+  const isTurn = previous.oddMembers?.length === 0 && current.oddMembers !== undefined;
+  if (isSameId && isTurn && previous.memberId !== current.memberId) return undefined;
   if (countKeys(previous) < (isSameCluster ? 1 : MIN_KEYS) || (!isSameCluster && previous.lineage))
     return undefined;
   if (current.revision < previous.revision)

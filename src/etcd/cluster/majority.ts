@@ -27,7 +27,7 @@ export function judge(
   return {
     majority,
     message:
-      `${finding}. The majority agrees, so replace ${odd.map(formatMember).join(', ')}: on its node, stop etcd, and then ` +
-      `run ${formatJoinCommand(good)} --replace-healthy`,
+      `${finding}. The majority agrees, so replace ${odd.map(formatMember).join(', ')}: if the majority has not ` +
+      `lost its data, stop etcd on that node, and then run ${formatJoinCommand(good)} --replace-healthy`,
   };
 }

@@ -1,6 +1,12 @@
 import { parseNodeRecord, type NodeRecord } from '../../backup/loss/formats.ts';
 import type { CommandContext } from '../../cli/output.ts';
-import { explainNewerBackup, isNodeDisk, listOddMembers } from '../../repository/other-nodes.ts';
+import type { Failure } from '../../errors.ts';
+import {
+  explainNewerBackup,
+  explainUndecided,
+  isNodeDisk,
+  listOddMembers,
+} from '../../repository/other-nodes.ts';
 import { NODES_PREFIX } from '../../util/etcd-keys.ts';
 import type { RestoreArguments } from '../arguments.ts';
 import { type ListedBackup, type RestorableBackup, tryListBackups } from '../backups.ts';
@@ -38,7 +44,9 @@ export async function doubtNewest(
   newest: RestorableBackup | undefined,
   context: CommandContext,
 ): Promise<string | undefined> {
-  if (!isNodeDisk(target.node.root, context) || (newest?.isBeforeLoss && newest.isProposed)) return undefined;
+  if (newest?.isBeforeLoss && newest.isProposed) return undefined;
+  const undecided = newest && explainUndecided(newest.facts);
+  if (undecided || !isNodeDisk(target.node.root, context)) return undecided;
   const records = await readRecords(target, diagnosis, newest);
   const hasPeers = diagnosis.peers.length > 0;
   return explainNewerBackup({ newest, records, node: context.env.NODE_NAME, hasPeers, now: new Date() });
@@ -54,11 +62,17 @@ export async function refuseOlderBackup(
   if (!isNodeDisk(target.node.root, context)) return;
   const [newest] = await tryListBackups({ ...context, note: () => undefined }, diagnosis.own.data?.clusterId);
   const doubt = await doubtNewest(target, diagnosis, newest, context);
-  if (doubt === undefined) return;
+  if (doubt !== undefined) throw doubtfulBackupError(doubt, newest?.name, given);
+}
+
+export function doubtfulBackupError(
+  doubt: string,
+  name: string | undefined,
+  given: RestoreArguments,
+): Failure {
   const flags = { ' --replace-healthy': given.replaceHealthy, ' --yes': given.yes, ' --start': given.start };
   const rest = Object.entries(flags).flatMap(([flag, isGiven]) => (isGiven ? flag : []));
-  const anyway = newest
-    ? `. To use this node's backup anyway, run etcd-upkeep restore ${newest.name}${rest.join('')}`
-    : '';
-  throw refusalError('restore-newer-data', `${doubt}. Nothing was changed${anyway}`);
+  const anyway =
+    name && `. To use this node's backup anyway, run etcd-upkeep restore ${name}${rest.join('')}`;
+  return refusalError('restore-newer-data', `${doubt}. Nothing was changed${anyway ?? ''}`);
 }

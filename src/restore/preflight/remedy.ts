@@ -126,7 +126,8 @@ async function gatherSources(
       return [];
     },
   );
-  const odd = await findOddMembers(target, diagnosis, backups);
+  const hasLoss = backups.some(({ isBeforeLoss, isAfterLoss }) => isBeforeLoss || isAfterLoss);
+  const odd = hasLoss ? [] : await findOddMembers(target, diagnosis, backups);
   const best = peers.find(({ peer }) => !odd.includes(peer.id));
   context.print(describeOddMembers(odd, data, peers));
   if (data === undefined || odd.includes(data.memberId)) return { own: 'it is no source', best, backups };

@@ -200,3 +200,32 @@ describe('after a run has named the odd member', { concurrency: 1 }, () => {
     assert.equal(await readKey(odd), 'later');
   });
 });
+
+test('the odd member is proposed if the majority seems to have lost its data', async () => {
+  await using cluster = await startFakeCluster(3);
+  const odd = cluster.node(2);
+  await putKeys(odd, 300);
+  await runOn(odd);
+  await applyTwice(toMember(odd), () => putKeys(odd, 20));
+  await odd.etcdctl('del', '--prefix', '/key/');
+  await runOn(odd);
+  for (const node of cluster.nodes.slice(0, 2)) await node.pause('SIGKILL');
+  await using terminal = await startInteractiveRestore(odd);
+  await terminal.expect(/Proposed: --from-member/);
+});
+
+test('a backup from while no majority agreed is restored only by its name, from any store', async () => {
+  await using cluster = await startFakeCluster(3);
+  const [first, odd] = [cluster.node(0), cluster.node(1)];
+  await first.etcdctl('put', KEY, 'now');
+  await applyTwice(toMember(odd), () => putKeys(odd, 20));
+  await damage(cluster.node(2));
+  const store = join(first.root, 'mnt/backups');
+  const name = await backUp(first, { BACKUP_STORE: store, ETCDCTL_DIAL_TIMEOUT: '1s' });
+  await Promise.all([first, odd].map(damage));
+
+  assert.equal((await showList(first, '--store', store)).hasDefault, false);
+  const refusal = await failOn(first, 5, 'restore-newer-data', '--store', store, '--yes', '--start');
+  await restorePaused(first, ...findAdvised(refusal, name), '--store', store);
+  assert.equal(await readKey(first), 'now');
+});

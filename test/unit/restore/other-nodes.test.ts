@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { describeMissingHistory } from '../../../src/backup/loss/compare.ts';
 import type { BackupFacts, NodeRecord } from '../../../src/backup/loss/formats.ts';
 import { formatJoinCommand } from '../../../src/etcd/join-command.ts';
 import { explainNewerBackup, listOddMembers, type NodeView } from '../../../src/repository/other-nodes.ts';
@@ -35,6 +36,10 @@ const VIEWS: Record<string, [Partial<NodeView>, 'cp-1' | 'unknown' | undefined]>
     undefined,
   ],
   'the newer one is from after a loss': [{ records: [toRecord(ELSEWHERE, loss('open'))] }, undefined],
+  "the other node's clock was a year ahead": [
+    { newest: { facts: FRESH }, records: [toRecord(takeAt(-8760, 'cp-1'))] },
+    undefined,
+  ],
   'that loss was released': [{ records: [toRecord(ELSEWHERE, loss('ended'))] }, 'cp-1'],
 };
 
@@ -51,6 +56,24 @@ test('a member stays outvoted until a run finds no difference', () => {
   assert.deepEqual(listOddMembers([OLD], [toRecord(named)]), ['3']);
   assert.deepEqual(listOddMembers([takeAt(26, 'cp-2', { oddMembers: [] }), named], []), ['3']);
   assert.deepEqual(listOddMembers([named], [toRecord(ELSEWHERE)]), []);
+  assert.deepEqual(listOddMembers([OLD], [toRecord(named, loss('open'))]), []);
+});
+
+test('a lower revision is a loss, unless runs take turns among the members of one cluster', () => {
+  const usual = { cluster: { name: 'prod', id: 'a' }, keys: 1000, keysWithoutLease: 1000 };
+  const previous = takeAt(26, 'cp-1', { ...usual, revision: 35, memberId: '1', oddMembers: [] });
+  const isLoss = (fields: Partial<BackupFacts>) =>
+    describeMissingHistory(
+      previous,
+      takeAt(2, 'cp-1', { ...usual, revision: 8, memberId: '2', ...fields }),
+    ) !== undefined;
+  assert.deepEqual([{ oddMembers: [] }, { oddMembers: ['1'] }].map(isLoss), [false, false]);
+  const others = [
+    {},
+    { oddMembers: [], memberId: '1' },
+    { oddMembers: [], cluster: { name: 'prod', id: 'b' } },
+  ];
+  assert.deepEqual(others.map(isLoss), [true, true, true]);
 });
 
 test('the printed join has only a host that is safe to paste', () => {
