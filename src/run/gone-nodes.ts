@@ -12,6 +12,7 @@ import {
   readReportedBackups,
   recordReportedBackups,
 } from './emptied-store.ts';
+import { openSecondStore } from './knowledge.ts';
 import { withStoreLimit } from './preview.ts';
 
 const LISTING_TIMEOUT_MS = 30_000;
@@ -31,18 +32,29 @@ async function warnAndRecord(run: Run): Promise<void> {
   const { client, cluster, clusterName, recorder, signal } = run;
   const ids = [client.id, ...(cluster.lineage?.predecessors ?? [])];
   const records = selectRecords(await withAbort(readNodeRecords(client), signal), clusterName, ids);
-  const { gone } = await findBackupsElsewhere(run, records);
+  const { present, gone } = await findBackupsElsewhere(run, records);
   const reported = gone.length > 0 ? await readReportedBackups(run) : [];
   const unreported = gone.filter(({ name }) => !reported.includes(name));
   if (unreported.length === 0) return;
 
-  const missing = await omitStored(run, unreported);
+  const missing = await omitStored(run, unreported, present);
   if (missing.length > 0) recorder.warnAndLog('backups-lost', describeGoneNodes(missing));
   await withAbort(recordReportedBackups(run, gone), signal);
 }
 
-/** The nodes may mount one share at the same path, or someone has copied the backups here. */
-async function omitStored({ store }: Run, backups: readonly BackupFacts[]): Promise<BackupFacts[]> {
-  const listing = await withStoreLimit(LISTING_TIMEOUT_MS, store, readCatalog).catch(ignoreStoreFailure);
-  return backups.filter(({ name }) => !listing?.some((entry) => entry.name === name && isComplete(entry)));
+/**
+ * Omits the backups that one of the stores has. A store that has another node's newest backup gets those of all nodes, as a
+ * second store does, or a share that they mount at the same path.
+ */
+async function omitStored(run: Run, gone: readonly BackupFacts[], present: readonly BackupFacts[]) {
+  const stores = [run.store, await openSecondStore(run).catch(ignoreStoreFailure)].filter(
+    (store) => store !== undefined,
+  );
+  const listings = await Promise.all(
+    stores.map((store) => withStoreLimit(LISTING_TIMEOUT_MS, store, readCatalog).catch(ignoreStoreFailure)),
+  );
+  const names = new Set(
+    listings.flatMap((listing = []) => listing.filter(isComplete).map(({ name }) => name)),
+  );
+  return present.some(({ name }) => names.has(name)) ? [] : gone.filter(({ name }) => !names.has(name));
 }

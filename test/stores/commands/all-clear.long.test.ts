@@ -286,6 +286,15 @@ test('a deleted Node is no loss if the nodes mount one share', async () => {
   for (const _ of [1, 2]) assert.equal(await countLossWarnings(onShare('cp-2')), 0);
 });
 
+test('a deleted Node is no loss if the second store has its backups', async () => {
+  const { on, add, remove } = createNodes('copied');
+  const withCopy = (node: string) => ({ ...on(node), BACKUP_COPY_STORE: join(disk, 'copies') });
+  await add('cp-1', 'cp-2');
+  await backUp(withCopy('cp-1'));
+  await remove('cp-1');
+  assert.equal(await countLossWarnings(withCopy('cp-2')), 0);
+});
+
 test("every record counts if etcd stores another cluster's Nodes", async () => {
   const { on, add } = createNodes('hosted');
   await add('tenant-1');
