@@ -59,11 +59,12 @@ containers:
 {{- end }}
 
 {{/*
-Jobs that cannot start pile up until their deadline. If they come more often than hourly, their requests can fill a node, and with a
-system priority they would preempt its other pods. Arguments: root, schedule.
+Jobs that cannot start pile up until their deadline. The requests of more than ten can fill a node, and with a system priority they
+would preempt its other pods. Arguments: root, schedule, deadline.
 */}}
 {{- define "etcd-upkeep.choosePriorityClass" -}}
-{{- $isFrequent := lt (include "etcd-upkeep.shortestGapSeconds" .schedule | int64) 3600 }}
+{{- $gap := include "etcd-upkeep.shortestGapSeconds" .schedule | int64 }}
+{{- $isFrequent := and (lt $gap 3600) (gt (int64 .deadline) (mul 10 $gap)) }}
 {{- with .root.Values.priorityClassName }}{{ if not (and $isFrequent (hasPrefix "system-" .)) }}{{ . }}{{ end }}{{ end }}
 {{- end }}
 

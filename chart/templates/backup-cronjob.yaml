@@ -22,7 +22,7 @@ spec:
         "args" (list "backup")
         "env" (include "etcd-upkeep.etcdEnv" (dict "root" . "variables" .Derived.variables.settings "heartbeat" $heartbeat))
         "volumes" .Derived.volumes.withCopy
-        "priorityClassName" (include "etcd-upkeep.choosePriorityClass" (dict "root" . "schedule" .Values.backup.schedule))
+        "priorityClassName" (include "etcd-upkeep.choosePriorityClass" (dict "root" . "schedule" .Values.backup.schedule "deadline" .Derived.deadlines.backup))
       ) }}
       {{- include "etcd-upkeep.jobSpec" (dict "root" . "component" "backup" "deadline" .Derived.deadlines.backup "pod" $pod) | nindent 6 }}
 {{- end }}

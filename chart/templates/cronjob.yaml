@@ -11,7 +11,7 @@
   "root" .
   "env" (include "etcd-upkeep.runEnv" .)
   "volumes" .Derived.volumes.withCopy
-  "priorityClassName" (include "etcd-upkeep.choosePriorityClass" (dict "root" . "schedule" .Derived.schedules.run))
+  "priorityClassName" (include "etcd-upkeep.choosePriorityClass" (dict "root" . "schedule" .Derived.schedules.run "deadline" .Derived.deadlines.run))
 ) }}
 {{- include "etcd-upkeep.jobSpec" (dict "root" . "deadline" .Derived.deadlines.run "pod" $pod) }}
 {{- end }}

@@ -46,7 +46,8 @@ test('a Job on a dead node does not block the next run, backup, drill or check',
 test('runs and backups lose their system priority if they are frequent enough to fill a node', async () => {
   for (const [values, ...expected] of [
     [{ backup: { schedule: '@hourly' }, schedule: '5 * * * *' }, SYSTEM, SYSTEM],
-    [{ backup: { schedule: '*/15 * * * *' } }, SYSTEM, undefined],
+    [{ backup: { schedule: '*/15 * * * *' } }, SYSTEM, SYSTEM],
+    [{ backup: { schedule: '*/5 * * * *' } }, SYSTEM, undefined],
     [{ backup: { schedule: '@every 2h' }, schedule: '@every 10m' }, undefined, SYSTEM],
     [{ backup: { schedule: '* * * * *' }, schedule: '* * * * *', priorityClassName: 'own' }, 'own', 'own'],
   ] as const) {

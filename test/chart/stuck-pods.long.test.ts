@@ -184,7 +184,7 @@ test("with the manual's guard.requests, one check starts on a node without free 
 });
 
 test('frequent backups that never start evict nothing, and leave room for the nightly run', async () => {
-  await using cluster = await startKubernetes(110, { backup: { schedule: '*/10 * * * *' } });
+  await using cluster = await startKubernetes(110, { backup: { schedule: '*/2 * * * *' } });
   const { api, manifests } = cluster;
   await schedule(api, 'application', buildApplication('1550m'));
   await pileUpChecks(api, getCronJob(manifests, 'backup'));
