@@ -1,7 +1,7 @@
 import { isComplete, readListing } from '../backup/catalog.ts';
 import { toFacts } from '../backup/loss/compare.ts';
 import type { BackupFacts } from '../backup/loss/formats.ts';
-import { compareNames } from '../backup/loss/knowledge.ts';
+import { getStartTime } from '../backup/loss/knowledge.ts';
 import { readNodeRecords, selectRecords } from '../backup/loss/records.ts';
 import { isAhead, validateBackup } from '../backup/validate.ts';
 import { ignoreStoreFailure } from '../errors.ts';
@@ -56,5 +56,5 @@ async function listLastBackups(run: Run, limit: AbortSignal): Promise<BackupFact
     ...selectRecords(records ?? new Map(), clusterName, [client.id])
       .map(({ newest }) => newest)
       .filter(({ startedAt }) => !isAhead({ at: new Date(startedAt) }, now)),
-  ].toSorted((a, b) => compareNames(b.name, a.name));
+  ].toSorted((a, b) => getStartTime(b) - getStartTime(a));
 }
