@@ -37,7 +37,7 @@ test('with all databases damaged, latest refuses a backup of nine days, and work
   for (const { folder } of hosts) await truncate(`${folder}/etcd/member/snap/db`, 100);
   await Promise.all(hosts.map((host) => host.boot()));
 
-  const refusal = await second.shell('etcd-upkeep restore latest --yes --start 2>&1; echo "exit $?"');
+  const refusal = await second.shell('etcd-upkeep restore latest --yes --start 2>&1 || echo "exit $?"');
   t.diagnostic(refusal);
   assertMentions(refusal, '[restore-newer-data]', 'exit 5');
   assert.equal(findCommand(refusal, 'etcd-upkeep restore 2'), `etcd-upkeep restore ${old} --yes --start`);

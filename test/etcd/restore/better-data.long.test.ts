@@ -225,7 +225,16 @@ test('a backup from while no majority agreed is restored only by its name, from 
   await Promise.all([first, odd].map(damage));
 
   assert.equal((await showList(first, '--store', store)).hasDefault, false);
-  const refusal = await failOn(first, 5, 'restore-newer-data', '--store', store, '--yes', '--start');
+  const refusal = await failOn(
+    first,
+    5,
+    'restore-newer-data',
+    'latest',
+    '--store',
+    store,
+    '--yes',
+    '--start',
+  );
   await restorePaused(first, ...findAdvised(refusal, name), '--store', store);
   assert.equal(await readKey(first), 'now');
 });
