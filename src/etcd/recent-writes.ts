@@ -43,14 +43,14 @@ export async function sampleWrites(
   return { revisions: revisions.size, rewritten: [...byKey.values()].toSorted((a, b) => b.bytes - a.bytes) };
 }
 
-/** The bytes that the next writes overwrite or delete, over the bytes that they write: 0 for new keys, and 1 if the live data keeps its size. */
-export async function measureReplacedShare(connection: Connection): Promise<number> {
+/** The bytes that the next writes add, and those that they overwrite or delete. They are equal if the live data keeps its size. */
+export async function measureWrites(connection: Connection): Promise<{ written: number; replaced: number }> {
   let [written, replaced] = [0, 0];
   await watchBriefly(connection, { prev_kv: true }, ({ kv, prev_kv }) => {
     written += getBytes(kv);
     replaced += prev_kv ? getBytes(prev_kv) : 0;
   });
-  return replaced / Math.max(1, written);
+  return { written, replaced };
 }
 
 const getBytes = ({ key, value }: IKeyValue): number => key.length + value.length;

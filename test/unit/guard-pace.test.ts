@@ -26,6 +26,7 @@ function createCluster(file: number, inUse = file, names = ['a', 'b', 'c']) {
 const filling = (seconds: number, isFileGrowing: boolean): Pace => ({
   kind: 'filling',
   fullAt: seconds * 1000,
+  earliestFullAt: seconds * 1000,
   isFileGrowing,
 });
 

@@ -106,6 +106,10 @@ export function findProbeDeadline(state: GuardState, everyMs: number): number {
   const { mode, probe, pace } = state;
   if (probe === undefined || (probe.isAtNoSpace && pace.kind !== 'unknown')) return Infinity;
   if (pace.kind === 'unknown') return mode === 'stay' || probe.isNearlyFull ? probe.at + PACE_MS : Infinity;
+  if (pace.kind === 'level') return Infinity;
   // A probe at the start of the lead stops each write loop at the same size, so the file does not creep upward.
-  return Math.max(probe.at + MIN_PACE_MS, getFullAt(pace) - computeLead(state, probe, everyMs));
+  const leadStart = pace.fullAt - computeLead(state, probe, everyMs);
+  // Large values can run out of free pages at any time, and the file then has little room.
+  const early = probe.at + (pace.earliestFullAt - probe.at) / 3;
+  return Math.max(probe.at + MIN_PACE_MS, Math.min(leadStart, early));
 }

@@ -10,7 +10,8 @@ export interface Sizes {
 export type Pace =
   | { kind: 'unknown' } // Only another probe can show it.
   | { kind: 'level' }
-  | { kind: 'filling'; fullAt: number; isFileGrowing: boolean };
+  /** `earliestFullAt` applies if the writes cannot use the free pages. */
+  | { kind: 'filling'; fullAt: number; earliestFullAt: number; isFileGrowing: boolean };
 
 /** A compaction or a defragmentation lowers the size in use by more than this part of the quota. */
 const NOISE = 0.001;
@@ -20,9 +21,10 @@ export function measurePace(before: Sizes | undefined, { at, usage = 0, inUse }:
   const growth = inUse - before.inUse;
   if (growth <= 0) return { kind: 'level' };
   const isFileGrowing = usage > (before.usage ?? 0);
+  const findFullAt = (size: number): number => at + ((1 - size) / growth) * (at - before.at);
   // Writes use free pages first. If the file grows all the same, they are too scattered.
-  const room = 1 - (isFileGrowing ? usage : inUse);
-  return { kind: 'filling', fullAt: at + (room / growth) * (at - before.at), isFileGrowing };
+  const fullAt = findFullAt(isFileGrowing ? usage : inUse);
+  return { kind: 'filling', fullAt, earliestFullAt: findFullAt(usage), isFileGrowing };
 }
 
 /** When the quota is reached at this pace; `Infinity` if nothing shows that it will be. */

@@ -18,7 +18,7 @@ import { measurePace, type Sizes, USUAL_BACKUP_SPEED } from '../decide/pace.ts';
 import { explainBelowThreshold, hasPassedDefragUsage, type RescueDecision } from '../decide/rescue.ts';
 import type { PastBackup } from '../estimate/space.ts';
 import { examineMember } from './examine.ts';
-import { readSizes, SOON_MS, watchForLoop } from './write-loop.ts';
+import { fillsSoon, readSizes, watchForLoop } from './write-loop.ts';
 import type { WarningFigures } from '../notify/metrics.ts';
 import type { SteadyFacts } from '../decide/steady.ts';
 
@@ -93,7 +93,7 @@ export async function assessRescue(
     sinceRescueMs: lastRescue && now.getTime() - lastRescue.getTime(),
     sinceLoopMs: lastLoop && now.getTime() - lastLoop.getTime(),
     now,
-    isLooping: seen.canStopLoop ? () => watchForLoop(client, cluster, config, SOON_MS) : undefined,
+    isLooping: seen.canStopLoop ? () => watchForLoop(client, cluster, config, fillsSoon) : undefined,
     async readPaces() {
       const sizes = await readSizes(client, cluster, config);
       return seen.probes.map((probe) => measurePace(probe, sizes));

@@ -8,6 +8,7 @@ import { startS3Proxy } from '../../support/proxies/s3-proxy.ts';
 import { hasMessage, isNearlyFullWarning } from '../../support/run/log-lines.ts';
 import { getReport } from '../../support/run/report.ts';
 import { BUCKET, buildAwsEnv, startS3 } from '../../support/stores/s3-server.ts';
+import { MIB } from '../../support/util/units.ts';
 
 // All sizes are percent of the quota.
 
@@ -30,6 +31,12 @@ describe('a write loop', { concurrency: 2 }, () => {
       assert.ok((await etcd.readSizes()).file < 97 && peak > 85, `${peak}`);
       assert.ok(etcd.hook.take().length <= 4);
     });
+
+  test('one that writes a large value every few seconds is stopped again and again', async () => {
+    await using etcd = await startLoopCluster({ size: 3, quotaBytes: 80 * MIB, valueBytes: 1_000_000 });
+    const { refused, reports } = await etcd.watch({ perMinute: 14, until: (_, runs) => runs === 2 });
+    assert.deepEqual([refused, reports.map(({ exitCode }) => exitCode)], [0, [0, 0]]);
+  });
 
   test('it is stopped although an assessment hangs', async () => {
     await using etcd = await startLoopCluster({ file: 68 });
