@@ -70,9 +70,12 @@ spec:
   {{- /* place.sh copies the files for a bucket from their Secrets and ConfigMaps. */}}
   volumes:
     {{- range $mounted }}
+    {{- if or .secret .configMap }}
     - name: {{ .name }}
-      hostPath:
-        {{- .hostPath | default (dict "path" (printf "%s/%s" $.directory .name) "type" "Directory") | toYaml | nindent 8 }}
+      hostPath: { path: {{ printf "%s/%s" $.directory .name | quote }}, type: Directory }
+    {{- else }}
+    - {{ omit . "mount" | toYaml | indent 6 | trim }}
+    {{- end }}
     {{- else }} []
     {{- end }}
 {{- end }}
