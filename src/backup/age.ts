@@ -44,7 +44,7 @@ export async function createEncryption(
     "Unset it and BACKUP_FILES, and use the store's own encryption",
   );
   const identity = await createTemporaryIdentity(recipients);
-  const { header, fileKey } = await createHeader([...recipients, await identityToRecipient(identity)]);
+  const { header, fileKey } = await createHeader(recipients, identity);
 
   async function* encrypt(plain: Chunks): AsyncGenerator<BorrowedChunk, void> {
     // A new nonce makes a new payload key, so that no two streams are encrypted with the same one.
@@ -125,20 +125,19 @@ function createDecryption(identities: readonly Identity[], createNoMatchError: C
     );
 }
 
-async function createHeader(recipients: readonly string[]): Promise<{ header: Buffer; fileKey: Uint8Array }> {
-  const encrypter = new Encrypter();
-  let fileKey = new Uint8Array();
+/** Creates the header for the recipients and the identity. The library reveals the file key only by decrypting it. */
+async function createHeader(
+  recipients: readonly string[],
+  identity: Identity,
+): Promise<{ header: Buffer; fileKey: Uint8Array }> {
+  const [writer, reader] = [new Encrypter(), new Decrypter()];
   try {
-    for (const recipient of recipients) encrypter.addRecipient(recipient);
-    // This recipient gets nothing: it is how the library hands out the file's key.
-    encrypter.addRecipient({
-      wrapFileKey: (key) => {
-        fileKey = Uint8Array.from(key);
-        return [];
-      },
-    });
-    const empty = Buffer.from(await encrypter.encrypt(new Uint8Array()));
-    return { header: empty.subarray(0, findHeaderLength(empty)), fileKey };
+    for (const recipient of [...recipients, await identityToRecipient(identity)])
+      writer.addRecipient(recipient);
+    reader.addIdentity(identity);
+    const empty = Buffer.from(await writer.encrypt(new Uint8Array()));
+    const header = empty.subarray(0, findHeaderLength(empty));
+    return { header, fileKey: await reader.decryptHeader(header) };
   } catch (error) {
     throw new Failure(
       'configuration',

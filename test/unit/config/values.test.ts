@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { generateX25519Identity } from 'age-encryption';
+import { generateIdentity } from 'age-encryption';
 import { createEnvironmentRedactor } from '../../../src/cli/output.ts';
 import { loadConfig } from '../../../src/config/config.ts';
 import { listPublicValues, ConfigurationError } from '../../../src/config/environment.ts';
@@ -293,7 +293,7 @@ const ENCODINGS: readonly (readonly [string, (text: string) => Buffer])[] = [
 
 for (const [how, encode] of ENCODINGS) {
   test(`age identities that were saved ${how} are read`, async () => {
-    const identity = await generateX25519Identity();
+    const identity = await generateIdentity();
     const path = writeScratchFile('key.txt', encode(`# created: today\r\n${identity}\r\n`));
     assert.deepEqual(loadRecoverySettings({ BACKUP_AGE_IDENTITY_FILE: path }).identities, [identity]);
   });
