@@ -186,12 +186,12 @@ test('the odd member in a record of 0.6.3 still opens', async () => {
   assert.deepEqual(parseNodeRecord(text), JSON.parse(text));
 });
 
-test("the cause of a rescue of 0.6.2 still opens, in a manifest and in a node's record", async () => {
-  const [file = ''] = globSync(join(locateRelease('0.6.2'), 'rescue/prod/*.json'));
+test("the cause of a rescue of 0.6.3 still opens, in a manifest and in a node's record", async () => {
+  const [file = ''] = globSync(join(locateRelease('0.6.3'), 'rescue/prod/*.json'));
   assert.partialDeepStrictEqual(parseManifest(await readFile(file, 'utf8')), {
     value: { rescueCause: 'nearly-full' },
   });
-  const record = await readFile(join(locateRelease('0.6.2'), 'rescue-record.json'), 'utf8');
+  const record = await readFile(join(locateRelease('0.6.3'), 'rescue-record.json'), 'utf8');
   assert.partialDeepStrictEqual(parseNodeRecord(record), { rescue: { node: 'cp-1', cause: 'nearly-full' } });
 });
 
