@@ -62,6 +62,6 @@ test('a run shrinks loosely packed files without free pages, even if its source 
     report.members.map(({ role }) => role === 'leader'),
   );
   assert.ok((await full.readUsage()) < 0.75);
-  const second = await full.run({ DEFRAG_QUOTA_USAGE: '0.5' });
+  const second = await full.run({ DEFRAG_QUOTA_USAGE: '0.5', GUARD_QUOTA_USAGE: '0.8' });
   assert.deepEqual([listDefragmented(second), second.warningCodes], [[false, false, false], []]);
 });

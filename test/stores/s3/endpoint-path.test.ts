@@ -67,5 +67,5 @@ test('a final slash is no path', async () => {
   proxy.fail(injectAt('ListObjectsV2', S3_DENIED));
   const error = await list(4, { AWS_ENDPOINT_URL_S3: `${proxy.url}/` });
   assertMentions(error, 's3:ListBucket');
-  assert.doesNotMatch(error, /AWS_ENDPOINT_URL/);
+  assert.doesNotMatch(error, /\bpath\b/);
 });
