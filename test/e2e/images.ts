@@ -15,7 +15,7 @@ export const IMAGE = 'localhost/etcd-upkeep:e2e';
 export const PAUSE = 'localhost/pause:1';
 /** The chart's default `drill.image`, with the layout of the official etcd image. */
 export const DRILL_ETCD = 'quay.io/coreos/etcd:v3.7.5';
-/** The etcd of the control planes. */
+/** The etcd of the control planes that kubeadm does not set up. */
 export const ETCD = 'quay.io/coreos/etcd:v3.6.16';
 /** The image that the chart picks for this Kubernetes version, with the layout of the official one. */
 export const KUBE_APISERVER = 'registry.k8s.io/kube-apiserver:v1.37.4';

@@ -9,8 +9,8 @@ import { bootHost, type SystemdHost } from '../support/kubernetes/systemd.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
 import { KUBERNETES_VERSION } from '../support/tools/tool-list.ts';
 import { kubernetes } from '../support/tools/tools.ts';
-import { prepareKubeadmImages } from './images.ts';
-import { IMAGES } from './restore-setup.ts';
+import { DRILL_ETCD, prepareKubeadmImages } from './images.ts';
+import { IMAGES, toKubeadmName } from './restore-setup.ts';
 import { type WatchedHost, watchHost } from './watched-host.ts';
 
 /** Control-plane nodes that kubeadm itself sets up, under systemd. */
@@ -62,6 +62,9 @@ imageGCHighThresholdPercent: 100
 evictionHard: {memory.available: 100Mi, nodefs.available: 1%, imagefs.available: 1%}
 `;
 
+/** The minor version that this kubeadm installs. */
+const ETCD = toKubeadmName(DRILL_ETCD);
+
 const INIT_CONFIG = `${API}
 kind: InitConfiguration
 ${REGISTRATION}
@@ -71,7 +74,7 @@ ${API}
 kind: ClusterConfiguration
 kubernetesVersion: v${KUBERNETES_VERSION}
 controlPlaneEndpoint: ${ENDPOINT}:6443
-etcd: {local: {imageTag: ${IMAGES.image.split(':')[1]}}}
+etcd: {local: {imageTag: ${ETCD.split(':')[1]}}}
 ---
 ${KUBELET_CONFIG}`;
 
@@ -104,7 +107,7 @@ export async function installKubeadm(network: Network, number: number): Promise<
   await installPackages();
   for (const archive of [...archives, kubeApiServer, ...(await prepareKubeadmImages())])
     await host.shell(`ctr -n k8s.io images import ${archive}`);
-  for (const [alias, image] of Object.entries(IMAGES.tags))
+  for (const [alias, image] of Object.entries({ ...IMAGES.tags, [ETCD]: DRILL_ETCD }))
     await host.shell(`ctr -n k8s.io images tag ${image} ${alias}`);
   return watchHost({ ...host, boot }, { volume: '/var/data/volume' });
 }

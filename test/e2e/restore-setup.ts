@@ -18,8 +18,10 @@ import { readRunbook } from './runbook.ts';
 
 /** Gives the test machines what an operator's machines have, and reads the state that restore tests check. */
 
-/** The name that kubeadm gives etcd's image. */
-const KUBEADM_ETCD = ETCD.replace(/^.*:v(.*)$/, 'registry.k8s.io/etcd:$1-0');
+/** The name that kubeadm gives an image of etcd. */
+export const toKubeadmName = (image: string): string =>
+  image.replace(/^.*:v(.*)$/, 'registry.k8s.io/etcd:$1-0');
+const KUBEADM_ETCD = toKubeadmName(ETCD);
 export const RELEASED_IMAGE = `localhost/etcd-upkeep/etcd-upkeep:${packageJson.version}`;
 /** The images of a control plane, with the names in the runbook. There is no registry: they are on the nodes already. */
 export const IMAGES = {
