@@ -7,7 +7,7 @@ import { REPOSITORY } from '../support/util/repository.ts';
 import { plainEnv, runProgram } from '../support/process/run-program.ts';
 import type { S3Server } from '../support/stores/s3-server.ts';
 import { age, etcdctl } from '../support/tools/tools.ts';
-import type { Bench } from './context.ts';
+import { type Bench, printProgress } from './context.ts';
 import { runTimedCommand, type Timing, sumTimings } from './measure.ts';
 import { getShaEnv } from './sha.ts';
 
@@ -97,6 +97,8 @@ export async function maintainByHand(bench: Bench, cluster: Cluster, window: num
     const defrag = ['defrag', '--endpoints', member.clientUrl, '--command-timeout=10m'];
     spent.push(await runTimedCommand(ctl, defrag, getTlsEnv(cluster)));
   }
+  const [backup, compact, ...defragment] = spent.map(({ seconds }) => Math.round(seconds * 1000));
+  printProgress(`backup ${backup} ms, compact ${compact} ms, defragment ${defragment.join(' + ')} ms`);
   return sumTimings(spent);
 }
 
