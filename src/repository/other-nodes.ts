@@ -1,7 +1,8 @@
 import { join, relative } from 'node:path';
 import { findAgeLimitMs, isOverdue } from '../backup/freshness.ts';
+import { mergeLosses } from '../backup/loss/decide.ts';
 import type { BackupFacts, NodeRecord } from '../backup/loss/formats.ts';
-import { compareNames, isOlder } from '../backup/loss/knowledge.ts';
+import { compareNames, getStartTime, isOlder } from '../backup/loss/knowledge.ts';
 import { isAhead } from '../backup/validate.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { loadStoreSettings } from '../config/settings.ts';
@@ -54,17 +55,26 @@ export interface NodeView {
 /** Says why a newer backup is or may be on another node, and where to look. Undefined if nothing suggests that. */
 export function explainNewerBackup({ newest, records, node, hasPeers, now }: NodeView): string | undefined {
   const own = newest?.facts;
-  // The backups that follow a loss are worse.
-  const losses = records.flatMap((record) => record.losses);
-  if (losses.some(({ backup, state }) => backup === own?.name && state === 'open')) return undefined;
+  const isElsewhere = (other: string | undefined): boolean => other !== (node ?? own?.node);
+  // The backups that follow a loss are worse, so only the last one before it counts.
+  const [loss] = mergeLosses(records.flatMap((record) => record.losses))
+    .filter(({ state, noticedAt }) => state === 'open' && own && Date.parse(noticedAt) > getStartTime(own))
+    .toSorted((a, b) => Date.parse(a.noticedAt) - Date.parse(b.noticedAt));
+  if (own && loss)
+    return isOlder(own.name, loss.backup) && loss.node && isElsewhere(loss.node)
+      ? `the node ${loss.node} has a newer backup from before the suspected loss of data, ${loss.backup}. Run the restore there`
+      : undefined;
 
   // A record is written after its backup. Without one of this backup or a later one, etcd has lost or missed some.
   const current = records
     .map((record) => record.newest)
-    .filter(({ name }) => own === undefined || !isOlder(name, own.name))
+    // With a lower revision, etcd has started empty, or that node's clock was ahead.
+    .filter(
+      ({ name, revision }) => own === undefined || (!isOlder(name, own.name) && revision >= own.revision),
+    )
     .filter(({ startedAt }) => !isAhead({ at: new Date(startedAt) }, now.getTime()))
     .toSorted((a, b) => compareNames(b.name, a.name));
-  const newer = current.find((one) => one.name !== own?.name && one.node !== (node ?? own?.node));
+  const newer = current.find((one) => one.name !== own?.name && isElsewhere(one.node));
   if (newer !== undefined)
     return `the node ${newer.node} has a newer backup, ${newer.name}, taken ${formatWhen(newer.startedAt, now)}. Run the restore there`;
 

@@ -104,7 +104,7 @@ export function describeOddMembers(odd: string[], own: RecoverableData | undefin
   const names = [own && odd.includes(own.memberId) && 'this member', others].filter(Boolean).join(' and ');
   return (
     names &&
-    `The data of ${names} is not proposed: the last run found that it differs from the majority's. To use it anyway, ` +
+    `The data of ${names} is not proposed: the last run that this node knows of found that it differs from the majority's. To use it anyway, ` +
       'run etcd-upkeep restore --from-member on its node.\n'
   );
 }

@@ -147,6 +147,19 @@ describe('with backups on node disks', { concurrency: 1 }, () => {
     await runOn(third);
     assert.equal((await showList(first, '--replace-healthy')).hasDefault, true);
   });
+
+  test("a newer backup of the emptied cluster does not displace another node's good one", async () => {
+    await using cluster = await startFakeCluster(3);
+    const [first, second] = [cluster.node(0), cluster.node(1)];
+    await putKeys(first, 300);
+    await runOn(second);
+    await runOn(first);
+    for (const node of cluster.nodes) await operator.loseDisk(node);
+    for (const node of cluster.nodes) node.resume();
+    for (const node of cluster.nodes) await node.untilHealthy();
+    await runOn(second);
+    assert.equal((await showList(first, '--replace-healthy')).hasDefault, true);
+  });
 });
 
 async function startWithOddMember(fault: typeof applyTwice, runner: number) {

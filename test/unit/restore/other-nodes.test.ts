@@ -8,14 +8,23 @@ import { fake, NOW } from './facts.ts';
 
 function takeAt(hoursAgo: number, node: string, fields: Partial<BackupFacts> = {}): BackupFacts {
   const startedAt = new Date(NOW.getTime() - hoursAgo * 3_600_000).toISOString();
-  return fake({ name: `${startedAt.replaceAll(/[-:]|\.\d+/g, '')}-1.db`, startedAt, node, ...fields });
+  return fake({
+    name: `${startedAt.replaceAll(/[-:]|\.\d+/g, '')}-1.db`,
+    startedAt,
+    node,
+    revision: 100,
+    ...fields,
+  });
 }
 
 const toRecord = (newest: BackupFacts, losses: NodeRecord['losses'] = []) =>
   fake<NodeRecord>({ newest, losses });
 const [OLD, FRESH] = [takeAt(216, 'cp-2'), takeAt(10, 'cp-2')];
 const ELSEWHERE = takeAt(5, 'cp-1');
-const loss = (state: 'open' | 'ended') => [fake<NodeRecord['losses'][0]>({ backup: OLD.name, state })];
+const LATEST = takeAt(1, 'cp-3');
+const loss = (state: 'open' | 'ended', { name, node } = OLD, { startedAt } = ELSEWHERE) => [
+  fake<NodeRecord['losses'][0]>({ backup: name, node: String(node), state, noticedAt: startedAt }),
+];
 
 const VIEWS: Record<string, [Partial<NodeView>, 'cp-1' | 'unknown' | undefined]> = {
   'etcd is down, and the backup is overdue': [{}, 'unknown'],
@@ -38,6 +47,22 @@ const VIEWS: Record<string, [Partial<NodeView>, 'cp-1' | 'unknown' | undefined]>
   'the newer one is from after a loss': [{ records: [toRecord(ELSEWHERE, loss('open'))] }, undefined],
   "the other node's clock was a year ahead": [
     { newest: { facts: FRESH }, records: [toRecord(takeAt(-8760, 'cp-1'))] },
+    undefined,
+  ],
+  'that loss names an older backup, because etcd has lost its records': [
+    { newest: { facts: FRESH }, records: [toRecord(ELSEWHERE, loss('open', takeAt(34, 'cp-1')))] },
+    undefined,
+  ],
+  'the last one before a loss is newer': [
+    { records: [toRecord(LATEST, loss('open', ELSEWHERE, LATEST))] },
+    'cp-1',
+  ],
+  'both are from after a loss': [
+    { newest: { facts: FRESH }, records: [toRecord(ELSEWHERE, loss('open', OLD, FRESH))] },
+    'cp-1',
+  ],
+  'the newer one has a lower revision': [
+    { newest: { facts: FRESH }, records: [toRecord({ ...ELSEWHERE, revision: 22 })] },
     undefined,
   ],
   'that loss was released': [{ records: [toRecord(ELSEWHERE, loss('ended'))] }, 'cp-1'],
