@@ -2,7 +2,6 @@
 {{- define "etcd-upkeep.guardEnv" -}}
 {{- with .root }}
 {{- $variables := dict
-  "GUARD_QUOTA_USAGE" (include "etcd-upkeep.toNumber" .Values.guard.quotaUsage)
   "GUARD_MIN_PAUSE" .Values.guard.minPause
   "GUARD_EXPENDABLE" (join "," .Values.guard.expendable)
   "ACTIVE_DEADLINE_SECONDS" .Derived.deadlines.chosen

@@ -226,7 +226,6 @@ describe('the environment', () => {
 
   test('the guard has the variables of a run and its own, and does not wait for another run', async () => {
     const own = {
-      GUARD_QUOTA_USAGE: '0.7',
       GUARD_MIN_PAUSE: '1h',
       GUARD_EXPENDABLE: 'events,admissionreports.kyverno.io',
     };
@@ -236,7 +235,7 @@ describe('the environment', () => {
     for (const values of [NO_TLS, { ...EVERY_VALUE, defrag, etcd, backup }]) {
       const manifests = await render({ values: { ...values, guard: GUARD, lockWait: '5m' } });
       const { LOCK_WAIT, MEMBER_WAIT, ...run } = getEnv(manifests);
-      assert.deepEqual([LOCK_WAIT, MEMBER_WAIT], ['5m', '2m']);
+      assert.deepEqual([LOCK_WAIT, MEMBER_WAIT, run['GUARD_QUOTA_USAGE']], ['5m', '2m', '0.7']);
       assert.deepEqual(loadConfig(getEnv(manifests, 'guard')), loadConfig({ ...run, ...own }));
     }
     // etcd stores these variables for each Job of the guard.
