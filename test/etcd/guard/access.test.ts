@@ -32,6 +32,16 @@ for (const version of ['3.4', '3.5', '3.7'] as const) {
   });
 }
 
+test('a check fails without a quorum, also on the node of the last member', async () => {
+  await using cluster = await startCluster({ size: 3 });
+  const [survivor, dead] = [cluster.member(0), cluster.member(1)];
+  await Promise.all([dead.kill(), cluster.member(2).kill()]);
+  for (const { clientUrl, dataDir } of [survivor, dead]) {
+    const env = { ETCDCTL_ENDPOINTS: clientUrl, ETCD_DATA_DIR: dataDir, ETCDCTL_COMMAND_TIMEOUT: '1s' };
+    await assertCommandRefused(args, { ...cluster.env, ...env }, 3, 'etcd-unreachable');
+  }
+});
+
 test('with QUOTA_PREFER_REPORTED, QUOTA_BYTES counts only for a member that reports no quota, and only if its file fits', async () => {
   // As on k3s and RKE2, there are no metrics on the client URL.
   const options = { httpElsewhere: true, quotaBytes: 64 * MIB };
