@@ -3,7 +3,7 @@ import { MAX_RESOURCES } from '../../etcd/restore-keys.ts';
 import { APPLICATION_RESOURCES } from '../../util/etcd-keys.ts';
 import { ALWAYS_LISTED, isRoutine, ROUTINE_RESOURCES } from '../../util/routine-resources.ts';
 import type { BackupFacts, Loss } from './formats.ts';
-import { pairApplications, selectKnownResources } from './tenants.ts';
+import { isAnyTenantGone, pairApplications, selectKnownResources } from './tenants.ts';
 
 // Measures a loss in two ways: by all keys that nothing recreates, and by the applications, which Kubernetes' own keys and
 // those of add-ons can outnumber. An unknown resource may be valuable, so it counts.
@@ -106,7 +106,13 @@ export function describeFallOfTotal(
   const [before, after] = hasObjects
     ? [countLastingKeys(previous), Math.max(0, remaining - routine)]
     : [countKeys(previous), remaining];
-  if (before < MIN_KEYS || before - after <= threshold * before) return undefined;
+  if (before < MIN_KEYS || before - after <= threshold * before) {
+    // Nothing recreates the Pods and Jobs of a tenant that is gone, so all keys of the tenants count too.
+    const { tenants, ...totals } = previous;
+    return isAnyTenantGone(tenants, current.tenants)
+      ? describeFallOfTotal(totals, current, threshold)
+      : undefined;
+  }
 
   const names = formatFallen(listFallen(previous.resources, current.resources, after));
   return `the number of ${hasObjects ? 'lasting keys' : 'keys'} fell from ${before} to ${after}${names}`;

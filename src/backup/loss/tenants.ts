@@ -31,6 +31,14 @@ export const selectKnownResources = (previous: Tenant[] = [], current: Tenant[] 
     return resources.filter(({ resource }) => earlier.resources.some((one) => one.resource === resource));
   });
 
+/** Whether a tenant has no object left. A full list may only have omitted it. */
+export const isAnyTenantGone = (previous: Tenant[] = [], current?: Tenant[]): boolean =>
+  current !== undefined &&
+  current.length <= MAX_TENANTS &&
+  previous.some(
+    ({ prefix, resources }) => resources.length > 0 && !current.some((one) => one.prefix === prefix),
+  );
+
 /** Lists the applications in both backups: for each tenant, and then for all of them together. */
 export function pairApplications(
   previous: Tenant[] = [],

@@ -81,6 +81,12 @@ test('the largest prefixes in a backup of an earlier version already tell Jobs f
   assert.equal(findRule(earlier, backUp({ ...buildTenants(3, BUSY), [toPrefix(1)]: BARE })), 'applications');
 });
 
+test('a deleted tenant with most of the keys raises the alarm, although few of them last', () => {
+  const others = buildTenants(3, BARE);
+  const before = backUp({ ...others, '/large/': { ...BARE, deployments: 7, pods: 400, replicasets: 400 } });
+  assert.equal(findRule(before, backUp(others), true), 'total');
+});
+
 test('a few applications of each tenant add up', () => {
   const small = buildTenants(5, { ...BARE, deployments: 4 });
   assert.equal(findRule(backUp(small), backUp(buildTenants(5, BARE))), 'applications');
