@@ -119,7 +119,6 @@ export async function describeEmptiedStore(
   const { hostPath = '' } = config.backup;
   const last = records.find(({ newest }) => newest.node === node)?.newest;
   if (!isOnNodeDisks(run) || last === undefined) return undefined;
-  if ((await readReportedBackups(run).catch(ignoreEtcdError))?.includes(last.name)) return undefined;
   return (
     `backups are missing on the node ${node}: ${join(hostPath, clusterName)} has no earlier backup, but etcd has a record of ${last.name}. ` +
     'Look for a directory that a reboot erases, a cleanup script, a share that is not mounted, or a change of the store. ' +

@@ -249,7 +249,7 @@ test('if machines are replaced one by one, the next run posts once which nodes h
 });
 
 for (const keepsDisk of [true, false])
-  test(`a Node that is registered again ${keepsDisk ? 'with' : 'without'} its disk is reported once`, async () => {
+  test(`a Node that is registered again ${keepsDisk ? 'with' : 'without'} its disk is reported once, and so is an empty disk`, async () => {
     const { on, add, remove } = createNodes(`again-${keepsDisk}`);
     await add('cp-1', 'cp-2');
     await backUp(on('cp-1'));
@@ -258,7 +258,7 @@ for (const keepsDisk of [true, false])
     if (!keepsDisk) await rm(on('cp-1').BACKUP_STORE, { recursive: true });
     const counts = [];
     for (const node of ['cp-2', 'cp-1', 'cp-2']) counts.push(await countLossWarnings(on(node)));
-    assert.deepEqual(counts, [1, 0, 0]);
+    assert.deepEqual(counts, [1, keepsDisk ? 0 : 1, 0]);
   });
 
 test('a stored record of reported Nodes still prevents a second warning', async () => {
