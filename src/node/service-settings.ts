@@ -56,7 +56,7 @@ export async function checkServiceSettings(env: Environment, read = readSettings
       return {
         variable,
         message: `is not set by line ${line} of ${PATH}: systemd ignores that line. Write ${variable}=VALUE, with no export or other text before it`,
-        isRefused: safeguard !== undefined && !safeguard.isHarmless && value !== (env[variable] ?? ''),
+        isRefused: safeguard !== undefined && !safeguard.isHarmless && ![env[variable], ''].includes(value),
       };
     }),
   );
