@@ -28,8 +28,8 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     const { reports } = node;
     assert.deepEqual(await node.listAges(), [9, 2, 1, 0]);
     assert.ok(reports.every(({ warningCodes }) => warningCodes.join() === 'store-full'));
-    assert.deepEqual(reports[0]?.limitedBySpace, { backups: 1, wanted: 10, isNew: true });
-    assert.deepEqual(reports[4]?.limitedBySpace, { backups: 4, wanted: 10, isNew: false });
+    assert.equal(reports[3]?.limitedBySpace, undefined);
+    assert.deepEqual(reports[4]?.limitedBySpace, { backups: 4, wanted: 10, isNew: true });
     assertMentions(reports[4].warnings[0], 'cp-2', '/on/node', 'kubelet');
     const posted = node.chat.take();
     assert.ok(posted.length >= 4 && posted.length <= 5, String(posted.length));
@@ -44,15 +44,19 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     assert.deepEqual((await node.run()).warnings, []);
   });
 
-  for (const [backups, nights] of [
-    [10.5, NIGHTS],
-    [11.5, 0],
+  for (const [what, backups, hours, states] of [
+    ['stays once it is reached', 10.5, 24, /^0+1+$/],
+    ['is not reported if all fit', 11.5, 24, /^0+$/],
+    ['is not reported if all fit on a node that has every third run', 10.5, 72, /^0+$/],
   ] as const)
-    test(`with room for ${backups} backups, the limit is reported on ${nights} nights`, async (t) => {
+    test(`with room for ${backups} backups, the limit ${what}`, async (t) => {
       await using node = await createNode(t);
       await node.leave(0.15, backups);
-      await node.passNights(NIGHTS);
-      assert.equal(node.reports.filter(({ limitedBySpace }) => limitedBySpace).length, nights);
+      for (let count = 0; count < NIGHTS; count += 1) {
+        node.wait(hours);
+        await node.run();
+      }
+      assert.match(node.reports.map(({ limitedBySpace }) => (limitedBySpace ? 1 : 0)).join(''), states);
     });
 
   test("with k3s' threshold, 15 % and two backups free are no limit, and 5 % are", async (t) => {

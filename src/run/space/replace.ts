@@ -43,7 +43,8 @@ export async function replaceOne(run: Run, own: Manifest, losses: LossDecision |
 /**
  * Whether fewer backups fit on a shared disk than the rules keep, once a backup that is not yet published has been added, and the
  * outdated ones are gone. Its manifest records that as `isStoreShort`, for the report and the next run.
- * It rests on an estimate of the rules, so it deletes nothing.
+ * The state begins when the stored backups no longer fit. It ends only when the most that the rules keep would fit, because their
+ * number varies from night to night. That is an estimate, so it deletes nothing.
  */
 export async function predictLimit(run: Run, own: Manifest, losses: LossDecision | undefined) {
   const { store, config, cluster } = run;
@@ -56,5 +57,6 @@ export async function predictLimit(run: Run, own: Manifest, losses: LossDecision
   const staying = space.backups.filter(({ name }) => !remove.some((entry) => entry.name === name));
   const backups = own.hold === undefined ? [own, ...staying] : staying;
   const after = { ...space, free: space.free + sumSizes(remove), next: own.stored.size, backups };
-  return countFittingBackups(after) < Math.max(estimateKept(keep), backups.length);
+  const wanted = space.backups[0]?.isStoreShort ? estimateKept(keep) : 0;
+  return countFittingBackups(after) < Math.max(wanted, backups.length);
 }
