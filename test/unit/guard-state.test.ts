@@ -99,7 +99,7 @@ test('an assessment has a limit only shortly before a write loop would have to b
   );
   assert.deepEqual(
     limits.map((ms) => Math.round(ms / 1000)),
-    [Infinity, Infinity, 75, Infinity],
+    [Infinity, Infinity, 60, Infinity],
   );
 });
 
@@ -158,9 +158,10 @@ function listLateRescues({
 
 // biome-ignore format: one row per sequence
 const LATE_RESCUES: Record<string, [Writes, sizes: number[]]> = {
-  'a write loop, each time at the same size': [{ perMinute: 11 }, [94]],
-  'the same with the static pod': [{ perMinute: 11, everySeconds: 30 }, [94]],
-  'the same with a rare probe': [{ perMinute: 11, everySeconds: 600 }, [94]],
+  'a write loop, each time at the same size': [{ perMinute: 11 }, [92]],
+  'the same with the static pod': [{ perMinute: 11, everySeconds: 30 }, [92]],
+  'the same with a rare probe': [{ perMinute: 11, everySeconds: 600 }, [92]],
+  'the same with a backup of seven seconds': [{ perMinute: 11, backupSeconds: 7 }, [92]],
   'the same with a slow backup': [{ perMinute: 11, backupSeconds: 20 }, [87]],
   'a slow loop': [{ perMinute: 2 }, [99]],
   'a loop that stops at 88 %': [{ perMinute: 11, until: 88 }, []],

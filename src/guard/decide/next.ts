@@ -59,7 +59,8 @@ export function computeLead(
   everyMs: number,
 ): number {
   const probeMs = Math.max(MIN_PACE_MS, Math.min(everyMs, STAY_EVERY_MS));
-  return Math.min(MAX_LEAD_MS, 2 * (probeMs + quotaBytes / backupSpeed));
+  // The confirmation and the run's other steps take a probe's time, however quick the backup is.
+  return Math.min(MAX_LEAD_MS, 2 * probeMs + Math.max(probeMs, (2 * quotaBytes) / backupSpeed));
 }
 
 /** Whether this probe is so close to the quota that a write loop has to be stopped now. */

@@ -28,7 +28,7 @@ describe('a write loop', { concurrency: 2 }, () => {
         [refused, pauses, new Set(reports.map(({ exitCode }) => exitCode))],
         [0, 0, new Set([0])],
       );
-      assert.ok((await etcd.readSizes()).file < 97 && peak > 85, `${peak}`);
+      assert.ok((await etcd.readSizes()).file < 97 && peak > 80, `${peak}`);
       assert.ok(etcd.hook.take().length <= 4);
     });
 
@@ -39,7 +39,7 @@ describe('a write loop', { concurrency: 2 }, () => {
   });
 
   test('it is stopped although an assessment hangs', async () => {
-    await using etcd = await startLoopCluster({ file: 68 });
+    await using etcd = await startLoopCluster({ file: 72 });
     await using s3 = await startS3();
     await using proxy = await startS3Proxy(s3.url);
     proxy.fail(({ operation, count }) =>
@@ -47,7 +47,7 @@ describe('a write loop', { concurrency: 2 }, () => {
     );
     const bucket = { ...buildAwsEnv(proxy.url), BACKUP_STORE: `s3://${BUCKET}`, CLUSTER_NAME: 'prod' };
     const { refused, reports, lines } = await etcd.watch(
-      { perMinute: 20, until: (_, runs) => runs > 0 },
+      { perMinute: 15, until: (_, runs) => runs > 0 },
       bucket,
     );
     assert.ok(!lines.some(hasMessage('earlier backups not read')));
