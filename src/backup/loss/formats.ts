@@ -75,7 +75,7 @@ const FACTS = z.pipe(
     events: optional(COUNT),
     /** The objects of some resources (see `selectResources`); missing if they were not counted, and in records of earlier versions. */
     resources: optional(RESOURCES),
-    /** Missing if there are none, if they were not counted, and in records of earlier versions. */
+    /** Missing if they were not counted, and in records of earlier versions. */
     tenants: optional(TENANTS),
     expendableKeys: optional(COUNT),
     /** The member that sent the snapshot; missing in records of earlier versions. */

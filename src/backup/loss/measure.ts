@@ -96,9 +96,9 @@ export function describeFallOfTotal(
     previous.keysWithoutLease === undefined
       ? current.keys - (previous.events === undefined ? 0 : (current.events ?? 0))
       : (current.keysWithoutLease ?? current.keys);
-  // Without objects, the database was not Kubernetes'.
+  // Without objects, the database was not Kubernetes'. One entry of `tenants` is always OBJECT_PREFIX.
   const hasObjects =
-    Boolean(previous.resources?.length || previous.tenants) && current.resources !== undefined;
+    Boolean(previous.resources?.length || previous.tenants?.[1]) && current.resources !== undefined;
   const routine = countRoutineKeys([
     ...selectComparable(previous.resources, current.resources),
     ...selectKnownResources(previous.tenants, current.tenants),

@@ -6,8 +6,8 @@ import { APPLICATION_RESOURCES } from '../../util/etcd-keys.ts';
 
 type Resources = Tenant['resources'];
 
-/** Lists the tenants of a backup; undefined if it has none. */
-export function listTenants(usage: Usage): Tenant[] | undefined {
+/** Lists the tenants of a backup, and then OBJECT_PREFIX: a tenant is not gone if that has been set to its prefix. */
+export function listTenants(usage: Usage): Tenant[] {
   const { kubernetesPrefixes = [], prefixes = [], objectPrefix = '' } = usage;
   // Backups of earlier versions list only their largest prefixes.
   const tenants =
@@ -16,10 +16,7 @@ export function listTenants(usage: Usage): Tenant[] | undefined {
       kubernetesPrefixes.map((prefix) => ({ prefix, isPartial: true })),
       prefixes,
     );
-  // A tenant is not gone if OBJECT_PREFIX has been set to its prefix.
-  return tenants.length > 0
-    ? [...tenants, { prefix: objectPrefix, resources: [], isPartial: true }]
-    : undefined;
+  return [...tenants, { prefix: objectPrefix, resources: [], isPartial: true }];
 }
 
 /** Selects the resources of the current tenants that the previous backup has counted too. */
@@ -31,25 +28,26 @@ export const selectKnownResources = (previous: Tenant[] = [], current: Tenant[] 
     return resources.filter(({ resource }) => earlier.resources.some((one) => one.resource === resource));
   });
 
-/** Whether a tenant has no object left. A full list may only have omitted it. */
-export const isAnyTenantGone = (previous: Tenant[] = [], current?: Tenant[]): boolean =>
-  current !== undefined &&
-  current.length <= MAX_TENANTS &&
-  previous.some(
-    ({ prefix, resources }) => resources.length > 0 && !current.some((one) => one.prefix === prefix),
-  );
+/** Pairs the resources of each earlier tenant with its current ones, if those are known. */
+const pairTenants = (
+  previous: Tenant[] = [],
+  current?: Tenant[],
+): { before: Resources; after: Resources }[] =>
+  previous.flatMap(({ prefix, resources }) => {
+    const later = current?.find((one) => one.prefix === prefix);
+    const isKnown = later ? !later.isPartial : current !== undefined && current.length <= MAX_TENANTS;
+    return isKnown ? { before: resources, after: later?.resources ?? [] } : [];
+  });
+
+export const isAnyTenantGone = (previous?: Tenant[], current?: Tenant[]): boolean =>
+  pairTenants(previous, current).some(({ before, after }) => before.length > 0 && after.length === 0);
 
 /** Lists the applications in both backups: for each tenant, and then for all of them together. */
 export function pairApplications(
-  previous: Tenant[] = [],
-  current: Tenant[] | undefined,
+  previous?: Tenant[],
+  current?: Tenant[],
 ): [before: Resources, after: Resources][] {
-  if (current === undefined) return [];
-  const pairs = previous.flatMap(({ prefix, resources }) => {
-    const later = current.find((one) => one.prefix === prefix);
-    const isKnown = later ? !later.isPartial : current.length <= MAX_TENANTS;
-    return isKnown ? { before: resources, after: later?.resources ?? [] } : [];
-  });
+  const pairs = pairTenants(previous, current);
   return [...pairs.map((pair) => [pair]), pairs].map((some) => [
     sumApplications(some.flatMap(({ before }) => before)),
     sumApplications(some.flatMap(({ after }) => after)),

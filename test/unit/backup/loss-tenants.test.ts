@@ -87,6 +87,15 @@ test('a deleted tenant with most of the keys raises the alarm, although few of t
   assert.equal(findRule(before, backUp(others), true), 'total');
 });
 
+test('the only tenant is missed beside a larger cluster, also before its keys are compacted', () => {
+  const main = { '/registry/': { ...APPLICATIONS, clusterroles: 300 } };
+  const before = backUp({ ...main, '/tenant/': { ...BARE, deployments: 4, pods: 800 } });
+  const after = backUp(main);
+  const emptied = { ...after, tenants: [{ prefix: '/tenant/', resources: [] }, ...(after.tenants ?? [])] };
+  assert.deepEqual([findRule(before, after), findRule(before, emptied)], ['total', 'total']);
+  assert.equal(findRule(backUp({ ...main, '/tenant/': APPLICATIONS }), after), 'applications');
+});
+
 test('a few applications of each tenant add up', () => {
   const small = buildTenants(5, { ...BARE, deployments: 4 });
   assert.equal(findRule(backUp(small), backUp(buildTenants(5, BARE))), 'applications');
