@@ -56,7 +56,9 @@ export function describeMissingHistory(
   const isSameId = previous.cluster.id === current.cluster.id;
   const isSameCluster = areRelated(previous, current);
   // Without a majority, runs take turns among members whose revisions differ.
-  const isTurn = previous.oddMembers?.length === 0 && current.oddMembers !== undefined;
+  const { oddMembers } = previous;
+  const isTurn =
+    current.oddMembers && (oddMembers?.length === 0 || oddMembers?.includes(current.memberId ?? ''));
   if (isSameId && isTurn && previous.memberId !== current.memberId) return undefined;
   if (countKeys(previous) < (isSameCluster ? 1 : MIN_KEYS) || (!isSameCluster && previous.lineage))
     return undefined;

@@ -99,6 +99,10 @@ test('a lower revision is a loss, unless runs take turns among the members of on
     { oddMembers: [], cluster: { name: 'prod', id: 'b' } },
   ];
   assert.deepEqual(others.map(isLoss), [true, true, true]);
+
+  const turn = takeAt(2, 'cp-1', { ...usual, revision: 8, memberId: '2', oddMembers: [] });
+  const followsVote = (odd: string) => describeMissingHistory({ ...previous, oddMembers: [odd] }, turn);
+  assert.deepEqual([Boolean(followsVote('2')), Boolean(followsVote('3'))], [false, true]);
 });
 
 test('the printed join has only a host that is safe to paste', () => {
