@@ -39,7 +39,7 @@ import {
   mergePeers,
   toPeer,
 } from './plan/members.ts';
-import { adviseToCompare } from './plan/source.ts';
+import { adviseToCompare, ODD_SOURCE } from './plan/source.ts';
 import {
   describeBackupPlan,
   describeDataSetAside,
@@ -239,7 +239,8 @@ async function planRecovery(
       `To compare its database with the other sources, run etcd-upkeep restore in a terminal. Or restore the file ${target.node.toHostPath(own.database)}`,
     );
   const peers = await readPeerRevisions(target, diagnosis.clusters);
-  const odd = peers[0] ? await findOddMembers(target, diagnosis, await listBackupsQuietly(context)) : [];
+  const odd = await findOddMembers(target, diagnosis, await listBackupsQuietly(context));
+  if (odd.includes(own.memberId)) context.print(ODD_SOURCE);
   const best = peers.find(({ peer }) => !odd.includes(peer.id));
   refuseNewerPeer(own, best, given.replaceHealthy);
   refuseForceNewCluster(target.member, diagnosis.peers.length > 0);

@@ -99,6 +99,13 @@ export function describeOwnData({ peers }: Diagnosis, own: OwnData): string {
   return `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${describeDataState(own)}.${alarm}\n${advice}`;
 }
 
+export const UNDECIDED_MEMBERS =
+  "No member's data is proposed: the members differed in the last run that this node knows of, and no majority agreed. If you " +
+  'know which one is right, run etcd-upkeep restore --from-member on its node.\n';
+
+export const ODD_SOURCE =
+  "The last run that this node knows of found that this member's data differs from the majority's, so it may lack writes.\n";
+
 export function describeOddMembers(odd: string[], own: RecoverableData | undefined, peers: PeerRevision[]) {
   const others = formatMembers(peers.flatMap(({ peer }) => (odd.includes(peer.id) ? peer : [])));
   const names = [own && odd.includes(own.memberId) && 'this member', others].filter(Boolean).join(' and ');

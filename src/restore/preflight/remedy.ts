@@ -1,5 +1,6 @@
 import type { CommandContext } from '../../cli/output.ts';
 import { Failure } from '../../errors.ts';
+import { explainUndecided } from '../../repository/other-nodes.ts';
 import type { RestoreArguments } from '../arguments.ts';
 import {
   type Diagnosis,
@@ -19,6 +20,7 @@ import {
   describeOwnData,
   describeProposal,
   type Sources,
+  UNDECIDED_MEMBERS,
 } from '../plan/source.ts';
 import { adviseOnDataDir } from '../plan/outage.ts';
 import { findOddMembers } from './better-data.ts';
@@ -126,6 +128,11 @@ async function gatherSources(
       return [];
     },
   );
+  // The newest backup can be of the wrong member, so being newer than it proves nothing.
+  if (backups[0] && explainUndecided(backups[0].facts)) {
+    context.print(UNDECIDED_MEMBERS);
+    return { own: 'it is no source', best: undefined, backups };
+  }
   const hasLoss = backups.some(({ isBeforeLoss, isAfterLoss }) => isBeforeLoss || isAfterLoss);
   const odd = hasLoss ? [] : await findOddMembers(target, diagnosis, backups);
   const best = peers.find(({ peer }) => !odd.includes(peer.id));

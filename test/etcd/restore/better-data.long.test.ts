@@ -185,7 +185,13 @@ describe('after a run has named the odd member', { concurrency: 1 }, () => {
       await using cluster = await startWithOddMember(fault, runner);
       for (const node of cluster.nodes.slice(0, 2)) await node.pause('SIGKILL');
       const { output } = await showList(cluster.odd);
-      await restoreOn(cluster.odd, ...findAdvised(output, '--from-member'), '--yes', '--start');
+      const printed = await restoreOn(
+        cluster.odd,
+        ...findAdvised(output, '--from-member'),
+        '--yes',
+        '--start',
+      );
+      assertMentions(printed, 'majority');
       assert.equal(await readKey(cluster.odd), 'now');
     });
 
@@ -225,6 +231,21 @@ test('the odd member is proposed if the majority seems to have lost its data', a
   for (const node of cluster.nodes.slice(0, 2)) await node.pause('SIGKILL');
   await using terminal = await startInteractiveRestore(odd);
   await terminal.expect(/Proposed: --from-member/);
+});
+
+test('after a run without a majority, a member is taken only with --from-member', async () => {
+  await using cluster = await startFakeCluster(3);
+  const [first, odd] = [cluster.node(0), cluster.node(1)];
+  await applyTwice(toMember(odd), () => putKeys(odd, 20));
+  await damage(cluster.node(2));
+  await backUp(odd, { ETCDCTL_DIAL_TIMEOUT: '1s' });
+  await odd.etcdctl('put', KEY, 'later');
+  await first.pause('SIGKILL');
+
+  const { output, hasDefault } = await showList(odd);
+  assert.equal(hasDefault, false);
+  await restoreOn(odd, ...findAdvised(output, '--from-member'), '--yes', '--start');
+  assert.equal(await readKey(odd), 'later');
 });
 
 test('a backup from while no majority agreed is restored only by its name, from any store', async () => {
