@@ -5,6 +5,7 @@ import { describe, type TestContext, test } from 'node:test';
 import { setAlarm } from '../support/etcd/alarm.ts';
 import { readRevision } from '../support/etcd/compaction.ts';
 import { deleteAll, fill } from '../support/etcd/fill.ts';
+import { loseWrites } from '../support/etcd/lost-data.ts';
 import { waitForStableSize } from '../support/etcd/stable-size.ts';
 import { startJob } from '../support/process/run-job.ts';
 import { assertSteps } from '../support/run/assertions.ts';
@@ -58,6 +59,18 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
       }
       assert.match(node.reports.map(({ limitedBySpace }) => (limitedBySpace ? 1 : 0)).join(''), states);
     });
+
+  test('the limit is reported if backups use the reserve because the members differ', async (t) => {
+    await using node = await createNode(t, { BACKUP_KEEP_LAST: '2' }, { size: 3 });
+    await node.leave(0.15, 4.5);
+    await node.passNights(2);
+    await loseWrites(node.cluster.member(0), () => node.cluster.member(1).etcdctl('put', 'lost', 'write'));
+    for (let night = 0; night < 4; night += 1) {
+      node.wait(24);
+      assert.equal((await node.run()).exitCode, 5);
+    }
+    assert.ok(!(await node.isAbove(0.15)) && node.reports.at(-1)?.limitedBySpace);
+  });
 
   test("with k3s' threshold, 15 % and two backups free are no limit, and 5 % are", async (t) => {
     await using node = await createNode(t, { BACKUP_EVICTION_THRESHOLD: '0.05' });

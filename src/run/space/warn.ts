@@ -124,9 +124,11 @@ export async function warnOfSmallStore(
   const warning = await withStoreLimit(timeoutMs, run.store, async (store) => {
     const target = { ...run, store };
     const space = await measureIfTight(target, countAmple(target));
-    // Other files can have grown since the prediction.
+    // The prediction can be wrong: other files grow, and old backups stay while the data is in doubt.
+    const isInReserve = !run.isRescue && space?.soft !== undefined && space.free < space.soft.bytes;
     const isLimited =
-      (own?.kind === 'verified' && own.manifest.isStoreShort) || run.recorder.state.hasReplaced;
+      own?.kind === 'verified' &&
+      (own.manifest.isStoreShort || run.recorder.state.hasReplaced || isInReserve);
     if (!space?.soft || !isLimited) return space && predictWarning(target, space);
     reportLimit(target, space, space.soft);
     return undefined;
