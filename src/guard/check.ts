@@ -187,7 +187,12 @@ async function actNearQuota(
     fullest,
     grownUsage: findGrownUsage(state, fullest.usage),
     probes: [state.probe ?? facts, facts],
-    canStopLoop: state.mode !== 'once' && config.compaction.enabled && allowsShortening(config),
+    // So close to the quota, this check has just found that the writes are no loop.
+    canStopLoop:
+      state.mode !== 'once' &&
+      config.compaction.enabled &&
+      allowsShortening(config) &&
+      !isAboutToFill(state, facts, options.everyMs),
   };
   const limitMs = seen.canStopLoop ? findAssessmentLimit(state, facts, options.everyMs) : Infinity;
   const limit = AbortSignal.any(limitMs < Infinity ? [AbortSignal.timeout(limitMs)] : []);
