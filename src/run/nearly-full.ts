@@ -46,6 +46,9 @@ export function warnIfStillFull(config: Config, { recorder }: RunContext): void 
       `${WITHHELD[config.defrag.withheldFor]}: ${formatQuotaUsage(fullest)}`,
       `See which keys are written most with ${formatUsageCommand(config)}, and slow down their clients. If this load is normal, ${adviseOnQuota(config)}`,
     );
+  // Only the guard's runs defragment from its lower threshold.
+  if (isByGuard && fullest.usage < config.defrag.quotaUsage && config.defrag.rescueUsage === undefined)
+    return warn(stillFull, 'The guard frees what it can. If this size is normal, raise GUARD_QUOTA_USAGE');
   const onLiveData = [
     `See what uses the space with ${formatUsageCommand(config)}`,
     ...listSettingAdvice(cluster, config),

@@ -128,3 +128,11 @@ test('the guard, a run, status and check agree on whether etcd is nearly full', 
     assert.deepEqual(warnings, Array(4).fill(isNearlyFull), GUARD_QUOTA_USAGE);
   }
 });
+
+test('below DEFRAG_QUOTA_USAGE, a run advises no deletion, but the threshold that ends its warning', async () => {
+  await using etcd = await startLoopCluster({ file: 56 });
+  const listWarnings = async (GUARD_QUOTA_USAGE: string) =>
+    getReport(await runJob({ ...etcd.env, GUARD_QUOTA_USAGE })).warnings.join();
+  assert.doesNotMatch(await listWarnings('0.5'), /^$|delete/);
+  assert.equal(await listWarnings('0.7'), '');
+});
