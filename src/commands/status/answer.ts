@@ -89,8 +89,8 @@ export function chooseVerdict(
 
 const CAUSES = new Map([
   ['nospace', 'etcd had refused writes (NOSPACE)'],
-  ['write-loop', 'a write loop was about to fill etcd, which still accepted writes'],
-  ['nearly-full', 'etcd was nearly full, and still accepted writes'],
+  ['write-loop', 'a write loop was about to fill etcd, which still accepted writes after the backup'],
+  ['nearly-full', 'etcd was nearly full, and still accepted writes after the backup'],
 ]);
 
 function describeRescue({ name, startedAt, node, cause = '' }: Rescue, config: Config): string {
