@@ -145,12 +145,13 @@ function listLateRescues({
       until,
       from + (perMinute * ((now - since) % (isSteady ? 300_000 : Infinity))) / 60_000,
     );
-    file = Math.max(file, inUse);
+    file = Math.max(file, inUse + 2); // etcd always has some free pages
     const check = fakeCheck(file / 100, { at: now, inUse: inUse / 100, backupSpeed });
     const isLate = isAboutToFill(state, check.probe, everyMs);
     state = recordCheck(state, { ...check, ...(isLate && COMPACTION) }, HOUR, now);
     if (!isLate) continue;
     rescues.push(Math.round(inUse));
+    file = Math.max(file, inUse + 2 + perMinute / 4); // the writes during the run
     [from, since] = [50, now];
   }
   return [...new Set(rescues)];
@@ -158,15 +159,15 @@ function listLateRescues({
 
 // biome-ignore format: one row per sequence
 const LATE_RESCUES: Record<string, [Writes, sizes: number[]]> = {
-  'a write loop, each time at the same size': [{ perMinute: 11 }, [92]],
-  'the same with the static pod': [{ perMinute: 11, everySeconds: 30 }, [92]],
-  'the same with a rare probe': [{ perMinute: 11, everySeconds: 600 }, [92]],
-  'the same with a backup of seven seconds': [{ perMinute: 11, backupSeconds: 7 }, [92]],
-  'the same with a slow backup': [{ perMinute: 11, backupSeconds: 20 }, [87]],
-  'a slow loop': [{ perMinute: 2 }, [99]],
+  'a write loop, each time at the same size': [{ perMinute: 11 }, [90]],
+  'the same with the static pod': [{ perMinute: 11, everySeconds: 30 }, [90]],
+  'the same with a rare probe': [{ perMinute: 11, everySeconds: 600 }, [90]],
+  'the same with a backup of seven seconds': [{ perMinute: 11, backupSeconds: 7 }, [90]],
+  'the same with a slow backup': [{ perMinute: 11, backupSeconds: 20 }, [85]],
+  'a slow loop': [{ perMinute: 2 }, [97]],
   'a loop that stops at 88 %': [{ perMinute: 11, until: 88 }, []],
-  'a steady file at 93 %': [{ perMinute: 0.8, start: 89, isSteady: true }, []],
-  'the same with a very slow store': [{ perMinute: 0.8, start: 89, isSteady: true, backupSeconds: 600 }, []],
+  'a steady file at 93 %': [{ perMinute: 0.8, start: 87, isSteady: true }, []],
+  'the same with a very slow store': [{ perMinute: 0.8, start: 87, isSteady: true, backupSeconds: 600 }, []],
 };
 
 describe('when history is about to fill etcd', () => {

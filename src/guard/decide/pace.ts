@@ -16,6 +16,9 @@ export type Pace =
 /** A compaction or a defragmentation lowers the size in use by more than this part of the quota. */
 const NOISE = 0.001;
 
+/** Even a file that grows has about this much in free pages. Counting on them would stop a write loop later each time. */
+const UNUSABLE = 0.02;
+
 export function measurePace(before: Sizes | undefined, { at, usage = 0, inUse }: Sizes): Pace {
   if (before === undefined || inUse - before.inUse < -NOISE) return { kind: 'unknown' };
   const growth = inUse - before.inUse;
@@ -23,7 +26,7 @@ export function measurePace(before: Sizes | undefined, { at, usage = 0, inUse }:
   const isFileGrowing = usage > (before.usage ?? 0);
   const findFullAt = (size: number): number => at + ((1 - size) / growth) * (at - before.at);
   // Writes use free pages first. If the file grows all the same, they are too scattered.
-  const fullAt = findFullAt(isFileGrowing ? usage : inUse);
+  const fullAt = findFullAt(isFileGrowing ? usage : Math.min(usage, inUse + UNUSABLE));
   return { kind: 'filling', fullAt, earliestFullAt: findFullAt(usage), isFileGrowing };
 }
 
