@@ -33,8 +33,11 @@ for (const isLoop of [false, true])
     await using loop = isLoop ? await startJob(env, { args: ['guard', '--every', '5s'] }) : undefined;
     await loop?.waitForLine(hasMessage('no second run so soon'));
 
+    // These writes stand for hours. At their real pace, the guard would stop them as a write loop.
+    loop?.kill('SIGSTOP');
     await growTo(0.79);
     await fill(cluster, { keys: 1, valueBytes: 10_000, overwrites: 1000 });
+    loop?.kill('SIGCONT');
     const report = loop ? await loop.waitForLine(hasMessage('report'), 90_000) : (await check()).report;
     assert.partialDeepStrictEqual(report, { outcome: 'ok', compaction: { window: 1000 } });
     assert.ok((await waitForStableSize(cluster)) < 0.2 * QUOTA);
