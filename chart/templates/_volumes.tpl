@@ -148,7 +148,7 @@ Mounts files from Secrets and ConfigMaps, each in its own directory, so that kub
 {{- end }}
 {{- end }}
 
-{{/* The field of a container, if a list of volumes has mounts. */}}
+{{/* The field of a container. In a list of volumes, an entry can have its `mount`. */}}
 {{- define "etcd-upkeep.volumeMounts" -}}
 {{- $mounts := list }}
 {{- range . }}{{ if .mount }}{{ $mounts = append $mounts (mergeOverwrite (pick . "name") .mount) }}{{ end }}{{ end }}

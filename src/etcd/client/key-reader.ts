@@ -38,6 +38,7 @@ interface ReaderOptions {
 /**
  * Reads many keys of a member that serves clients, at one revision. It pauses after each expensive request, does not request a
  * large range twice, and stops at its limits. Send one request at a time. Every method throws an `EtcdError`.
+ * A drill and the deletion at NOSPACE need neither pauses nor limits, because no client can write there.
  */
 export class KeyReader {
   /** 0 until the first page. */
