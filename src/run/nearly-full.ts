@@ -1,4 +1,5 @@
 import type { Config } from '../config/config.ts';
+import type { ClusterStatus } from '../etcd/types.ts';
 import { formatPercent } from '../util/format.ts';
 import type { RunContext } from './context.ts';
 import { isStopped } from './facts.ts';
@@ -26,6 +27,11 @@ export function findNearlyFullAdvice({ error, steps, warnings, warningCodes }: R
   return warning === undefined || isUnfinished(error, steps) ? undefined : splitAdvice(warning)[1];
 }
 
+const adviseOnOldValues = ({ compactRevKey }: ClusterStatus): string =>
+  compactRevKey.kind === 'known'
+    ? 'slow down the clients that write the most'
+    : 'start a run with COMPACTION_RETENTION=0';
+
 /** Warns of a file that stays nearly full, unless a step has done so. Call this after the final sizes were recorded. */
 export function warnIfStillFull(config: Config, { recorder }: RunContext): void {
   const { clusterStatus, membersAfter: members, ended, steps, usage, warnings } = recorder.state;
@@ -52,6 +58,7 @@ export function warnIfStillFull(config: Config, { recorder }: RunContext): void 
   const onLiveData = [
     `See what uses the space with ${formatUsageCommand(config)}`,
     ...listSettingAdvice(cluster, config),
+    `If it is history, ${adviseOnOldValues(cluster)}`,
     `If it is live data, delete objects, or ${adviseOnQuota(config)}`,
     explainDeletion(cluster),
   ];

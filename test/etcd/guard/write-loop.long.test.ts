@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { COMPACT_REV_KEY } from '../../support/etcd/compaction.ts';
 import { floodUntilFull } from '../../support/etcd/nearly-full.ts';
 import { startLoopCluster } from '../../support/etcd/write-loop.ts';
 import { runJson } from '../../support/process/run-command.ts';
@@ -135,4 +136,13 @@ test('below DEFRAG_QUOTA_USAGE, a run advises no deletion, but the threshold tha
     getReport(await runJob({ ...etcd.env, GUARD_QUOTA_USAGE })).warnings.join();
   assert.doesNotMatch(await listWarnings('0.5'), /^$|delete/);
   assert.equal(await listWarnings('0.7'), '');
+});
+
+test('without kube-apiserver, the advice of a run ends the warning about kept history', async () => {
+  await using etcd = await startLoopCluster({ live: 5, file: 92 });
+  await etcd.cluster.etcdctl('del', COMPACT_REV_KEY);
+  const warnings = getReport(await runJob(etcd.env)).warnings.join();
+  const [, name = '', value = ''] = /If it is history, .*?(\w+)=(\w+)/.exec(warnings) ?? [];
+  assert.deepEqual(getReport(await runJob({ ...etcd.env, [name]: value })).warningCodes, []);
+  assert.equal((await runJson(['status'], etcd.env)).verdict.needsAction, false);
 });
