@@ -14,6 +14,7 @@ import {
   findAssessmentLimit,
   findGrownUsage,
   findRecentOutage,
+  hasRefilled,
   isAboutToFill,
   mayAssess,
   mayRunUrgently,
@@ -171,7 +172,8 @@ async function stopWriteLoop(
   const { confirmWriteLoop } = await import('./observe/write-loop.ts');
   if (!(await confirmWriteLoop(config, leadMs, context.signal))) return undefined;
   const reason = `${formatQuotaUsage(fullest)}, and history would fill it within ${formatDuration(leadMs / 1000)}`;
-  return toOutcome('run', await rescue({ ...configuration, config }, options, reason), config, fullest);
+  const report = await rescue({ ...configuration, config }, options, reason);
+  return { ...(await toOutcome('run', report, config, fullest)), isAfterLoop: true };
 }
 
 async function actNearQuota(
@@ -181,7 +183,8 @@ async function actNearQuota(
 ): Promise<CheckResult> {
   const { config } = configuration;
   const { state, facts, context, log, logFinding } = options;
-  if (!mayAssess(state, fullest.usage, config, performance.now())) return QUIET;
+  if (!mayAssess(state, fullest.usage, config, performance.now()) && !hasRefilled(state, facts, config))
+    return QUIET;
   const { assessRescue } = await import('./observe/assess.ts');
   const seen = {
     fullest,
@@ -201,7 +204,7 @@ async function actNearQuota(
     if (!limit.aborted || context.signal.aborted) throw error;
   });
   if (assessment === undefined) return QUIET; // the next probe is due
-  const { kind, reason, reassessUsage, backupSpeed, ...found } = assessment;
+  const { kind, reason, reassessUsage, backupSpeed, isAfterLoop, ...found } = assessment;
   if (kind === 'run' || kind === 'compact') {
     const chosen = { ...config, defrag: { ...config.defrag, withheldFor: found.withheldFor } };
     const report = await rescue({ ...configuration, config: chosen }, options, reason);
@@ -213,12 +216,13 @@ async function actNearQuota(
   }
   if (kind === 'pause') {
     logFinding('info', 'no second run so soon', reason);
-    // Without growth, the message of the last rescue has said it all.
-    const hasGrown = fullest.usage >= (seen.grownUsage ?? Infinity);
+    // Without growth, the message of the last rescue has said it all. A write loop grows the file during that rescue.
+    const hasGrown = !isAfterLoop && fullest.usage >= (seen.grownUsage ?? Infinity);
     return {
       kind: 'assessed',
       exitCode: EXIT.ok,
       backupSpeed,
+      isAfterLoop,
       ...(hasGrown && { notice: toPauseNotice(reason, config) }),
     };
   }

@@ -14,6 +14,8 @@ export interface CheckResult {
   exitCode: number;
   /** From this usage, the next assessment must not wait. */
   reassessUsage?: number | undefined;
+  /** Whether a rescue has stopped a write loop, now or within GUARD_MIN_PAUSE. */
+  isAfterLoop?: boolean | undefined;
   /** Bytes per millisecond, if an assessment has found a backup. */
   backupSpeed?: number | undefined;
   warning?: WarningFigures | undefined;

@@ -54,6 +54,8 @@ const STAYS: Record<string, { steps: Step[]; exitCode?: number; leftSeconds?: nu
   'controllers that have crashed at NOSPACE': { steps: [[0, 100, RESCUE], [15, 40, { blocksJobs: true }], [700, 40, { blocksJobs: true }], [715, 40]] },
   'NOSPACE in another etcd than that of the Job': { steps: [[0, 100, { ...FULL, blocksJobs: false }], [600, 100, { ...FULL, blocksJobs: false }]], exitCode: 5 },
   'a failed backup': { steps: [[0, 85, { ...RUN, exitCode: 4 }], [15, 85]], exitCode: 4 },
+  'a failed backup during a write loop, while the Job can still start another pod': { steps: [[0, 85], [45, 92.5, { ...RUN, exitCode: 4 }], [55, 94.2]], exitCode: 4 },
+  'a failed backup during a write loop, too late for another pod': { steps: [[0, 96, { ...RUN, exitCode: 4 }], [10, 97.7], [25, 100, FULL], [90, 100, RESCUE], [600, 50], [610, 50]] },
   'a failed backup at NOSPACE': { steps: [[0, 100, { ...RESCUE, exitCode: 4, blocksJobs: false }], [10, 100, { ...FULL, blocksJobs: false }]], exitCode: 4 },
   'NOSPACE that another run ends': { steps: [[0, 100, FULL], [15, 100, { isBusy: true }], [30, 50], [600, 50]] },
   'NOSPACE that another run ends after ours could not': { steps: [[0, 100, { ...RESCUE, exitCode: 5 }], [10, 100, { isBusy: true }], [30, 50], [600, 50]] },

@@ -2,7 +2,7 @@ import type { Config } from '../../config/config.ts';
 import { EXIT } from '../../errors.ts';
 import { MINUTE_MS } from '../../util/async.ts';
 import type { ProbeFacts } from '../result.ts';
-import { getFullAt, measurePace, USUAL_BACKUP_SPEED } from './pace.ts';
+import { getFullAt, measurePace, type Sizes, USUAL_BACKUP_SPEED } from './pace.ts';
 import { hasPassedDefragUsage, toLevel, URGENT_USAGE } from './rescue.ts';
 import { type GuardState, HANDOVER_MS, hasBackup } from './state.ts';
 import { addGrowth } from './steady.ts';
@@ -23,6 +23,8 @@ const MAX_LEAD_MS = 3 * MINUTE_MS;
 const PACE_MS = 10_000;
 /** NOSPACE crashes Kubernetes' controllers, and kubelet delays their restart by up to five minutes. */
 const RESTART_MS = 7 * MINUTE_MS;
+/** A Job creates the next pod ten seconds after a failure, and etcd has to accept that write. */
+const RETRY_MS = 20_000;
 /** A CronJob ends the name of a Job with its scheduled time, in minutes since 1970. */
 const SCHEDULED_MINUTE = /-(\d{8})$/;
 
@@ -47,6 +49,13 @@ export function mayAssess(state: GuardState, usage: number, config: Config, now:
   if (state.mode === 'stay') return usage >= Math.max((lowestUsage + 1) / 2, addGrowth(lowestUsage));
   return now - at >= Math.min(config.guard.minPauseMs, DEFAULT_PAUSE_MS) / ASSESSMENTS_PER_PAUSE;
 }
+
+/** After a write loop the file keeps its size, so only the size in use shows that etcd is filling up again. */
+export const hasRefilled = (
+  { assessment, probe }: GuardState,
+  { inUse }: Sizes,
+  { guard }: Config,
+): boolean => assessment.isAfterLoop && (probe?.inUse ?? 0) < guard.quotaUsage && inUse >= guard.quotaUsage;
 
 /** At NOSPACE, or just before it. Only a run without a backup delays the next one there. */
 export const mayRunUrgently = ({ backoff, run }: GuardState, now: number): boolean =>
@@ -87,10 +96,11 @@ export const findRecentOutage = ({ outage }: GuardState, now: number): number | 
 
 /** Whether a check that may stay probes again. */
 export function mustStay({ probe, pace, run, dueAt, stayMs, isWatching }: GuardState, now: number): boolean {
-  // Also if it is due: its successor might not start in time.
-  if (probe?.blocksJobs || pace.kind === 'unknown' || getFullAt(pace) < now + HANDOVER_MS) return true;
+  if (probe?.blocksJobs || pace.kind === 'unknown') return true;
   // After most failures the Job starts a new pod, perhaps on a node whose store works.
-  if (!hasBackup(run.exitCode)) return false;
+  if (!hasBackup(run.exitCode)) return getFullAt(pace) < now + RETRY_MS;
+  // Also if it is due: its successor might not start in time.
+  if (getFullAt(pace) < now + HANDOVER_MS) return true;
   // If the node's clock is ahead, a check is due at once, and the next one is far off.
   const isBurst = pace.kind === 'filling' && pace.isFileGrowing && pace.fullAt < now + stayMs;
   if (now >= dueAt) return isBurst && probe?.isNearlyFull === true;

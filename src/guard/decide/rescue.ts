@@ -110,14 +110,14 @@ export interface RescueDecision {
   lacksGain?: boolean;
   /** The usage from which a growing file can change the decision. */
   reassessUsage?: number;
+  /** Whether a pause follows a write loop. */
+  isAfterLoop?: boolean;
 }
 
 interface Assessment extends SteadyFacts {
   estimate: Estimate;
   /** The time since the last run that `guard` started; undefined if none is known. */
   sinceRescueMs?: number | undefined;
-  /** The same, on any node, if that run has stopped a write loop. */
-  sinceLoopMs?: number | undefined;
   /** Whether no client has written since that run. */
   isUnchanged?: boolean;
   /** What a run would do, if a setting turns the defragmentation off. */
@@ -133,8 +133,6 @@ export function decideRescue(
 ): RescueDecision {
   const { fullest, estimate, sinceRescueMs = Infinity, isUnchanged = false, disabledDefrag } = assessment;
   const { minPauseMs } = policy.guard;
-  const { sinceLoopMs = Infinity } = assessment;
-  if (sinceLoopMs < minPauseMs && fullest.usage < MAX_USAGE) return toLoopDecision(sinceLoopMs);
   if (sinceRescueMs < minPauseMs && fullest.usage < URGENT_USAGE)
     return toPauseDecision(sinceRescueMs, policy);
   if (disabledDefrag !== undefined && problems.length === 0) return { kind: 'warn', reason: disabledDefrag };
@@ -237,8 +235,9 @@ const toPauseDecision = (sinceRescueMs: number, policy: Policy): RescueDecision 
 });
 
 /** The loop may go on, and then needs the free pages again. */
-const toLoopDecision = (sinceMs: number): RescueDecision => ({
+export const toLoopDecision = (sinceMs: number): RescueDecision => ({
   kind: 'pause',
+  isAfterLoop: true,
   reason: `the last rescue, ${formatDuration(sinceMs / 1000)} ago, was for a write loop, which reuses the free pages (GUARD_MIN_PAUSE)`,
 });
 

@@ -27,7 +27,7 @@ const STORE_TIMEOUT_MS = 30_000;
 
 /** The decision, with a reason that has the current usage. `quiet`: the usage has fallen since the probe. */
 export interface RescueAssessment
-  extends Pick<RescueDecision, 'lacksGain' | 'reassessUsage' | 'withheldFor'> {
+  extends Pick<RescueDecision, 'lacksGain' | 'reassessUsage' | 'withheldFor' | 'isAfterLoop'> {
   kind: RescueDecision['kind'] | 'quiet';
   reason: string;
   /** What fills the database, if that is known. */
@@ -105,7 +105,7 @@ export async function assessRescue(
   });
   if (decision.kind === 'run' || decision.kind === 'compact') return { ...decision, backupSpeed };
   const reason = `${formatQuotaUsage(fullest)}; ${decision.reason}`;
-  if (decision.kind === 'pause') return { kind: 'pause', reason, backupSpeed };
+  if (decision.kind === 'pause') return { ...decision, reason, backupSpeed };
 
   const { isWriteLoop, ...fields } = cause ?? {};
   log.warn(

@@ -6,11 +6,18 @@ import { getPrefixEnd } from '../../etcd/client/keys.ts';
 import type { ClusterStatus } from '../../etcd/types.ts';
 import { explainDisabledDefrag, listSettingAdvice } from '../../run/plan/advice.ts';
 import { createPlan, type Plan } from '../../run/plan/plan.ts';
+import { MAX_USAGE } from '../../run/plan/quota.ts';
 import { OWN_PREFIX } from '../../util/etcd-keys.ts';
 import { type Cause, findCause } from '../estimate/cause.ts';
 import { takeCensus } from './census.ts';
 import type { Pace } from '../decide/pace.ts';
-import { decideDuringLoop, decideRescue, type Estimate, type RescueDecision } from '../decide/rescue.ts';
+import {
+  decideDuringLoop,
+  decideRescue,
+  type Estimate,
+  type RescueDecision,
+  toLoopDecision,
+} from '../decide/rescue.ts';
 import { estimateSpace, type PastBackup, type Revisions } from '../estimate/space.ts';
 import { applyPaces, measureGrowth } from '../estimate/growth.ts';
 import { estimatePackingGain, estimateRefilledBytes, isCleanedUp } from '../estimate/refill.ts';
@@ -25,6 +32,7 @@ interface Examination extends SteadyFacts {
   config: Config;
   past: PastBackup | undefined;
   sinceRescueMs?: number | undefined;
+  /** The time since a rescue on any node has stopped a write loop. */
   sinceLoopMs?: number | undefined;
   /** Whether a write loop will fill etcd soon. */
   isLooping?: (() => Promise<boolean>) | undefined;
@@ -43,6 +51,14 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   const { connection, cluster, fullest, grownUsage, config, past, sinceRescueMs, now, onError } = examination;
   const { objectPrefix } = config;
   const { status } = fullest;
+  let looping: Promise<boolean> | undefined;
+  const isLooping = (): Promise<boolean> | undefined => (looping ??= examination.isLooping?.());
+  const { sinceLoopMs = Infinity } = examination;
+  // The pause after a write loop ends early if other writes have taken the room.
+  const hasRoom = status.dbSizeInUse < config.guard.quotaUsage * fullest.quotaBytes;
+  if (sinceLoopMs < config.guard.minPauseMs && fullest.usage < MAX_USAGE && (hasRoom || (await isLooping())))
+    return toLoopDecision(sinceLoopMs);
+
   const reader = new KeyReader(connection, { timeLimitMs: TIME_LIMIT_MS });
   const leaveOut = (part: string) => (error: unknown) => onError(error, part);
   const isUnchanged =
@@ -52,7 +68,6 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   const plan = createPlan(cluster, config);
   const disabledDefrag = explainDisabledDefrag(cluster, config)?.reason;
   const packingGain = estimatePackingGain(status, cluster, past);
-  let looping: Promise<boolean> | undefined;
   async function decide(estimate: Estimate): Promise<RescueDecision> {
     const decided = decideRescue(cluster, config, plan.problems, {
       fullest,
@@ -60,11 +75,10 @@ export async function examineMember(examination: Examination): Promise<RescueDec
       estimate: { ...estimate, packingGain },
       now,
       sinceRescueMs,
-      sinceLoopMs: examination.sinceLoopMs,
       isUnchanged,
       disabledDefrag,
     });
-    const isReplaced = decided.kind === 'run' && (await (looping ??= examination.isLooping?.()));
+    const isReplaced = decided.kind === 'run' && (await isLooping());
     return isReplaced ? decideDuringLoop(fullest, estimate, config) : decided;
   }
   const free = Math.max(0, status.dbSize - status.dbSizeInUse);

@@ -88,6 +88,24 @@ describe('a write loop', { concurrency: 2 }, () => {
     assert.ok((await etcd.readSizes()).inUse > 80);
   });
 
+  test('the pause after its rescue posts nothing, and ends for a flood of live data', async () => {
+    await using etcd = await startLoopCluster({ size: 3 });
+    await using job = await startJob(etcd.env, { args: ['guard', '--stay=1h'], timeoutMs: 3_600_000 });
+    const countRuns = () => job.lines.filter(hasMessage('report')).length;
+    await etcd.write({ perMinute: 20, until: () => countRuns() > 0 });
+    etcd.hook.take();
+    const before = job.lines.length;
+    await etcd.write({ perMinute: 30, isLive: true, until: (inUse) => inUse > 75 });
+    assert.ok(etcd.hook.take().length <= 1, "only the rescue's own message");
+    await etcd.write({ perMinute: 10, isLive: true, until: (inUse) => inUse > 82 });
+    await job.waitForLine(
+      (line) =>
+        job.lines.indexOf(line) >= before &&
+        (hasMessage('starting a run')(line) || isNearlyFullWarning(line)),
+      60_000,
+    );
+  });
+
   test('status shows NOSPACE that began during the backup of a rescue', async () => {
     await using etcd = await startLoopCluster({ file: 88 });
     await using job = await startJob(etcd.env, { args: ['guard', '--stay=1h'] });
