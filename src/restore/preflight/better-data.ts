@@ -1,4 +1,5 @@
 import { parseNodeRecord, type NodeRecord } from '../../backup/loss/formats.ts';
+import { isOlder } from '../../backup/loss/knowledge.ts';
 import type { CommandContext } from '../../cli/output.ts';
 import type { Failure } from '../../errors.ts';
 import {
@@ -35,6 +36,15 @@ async function readRecords(
 export async function findOddMembers(target: Target, diagnosis: Diagnosis, backups: readonly ListedBackup[]) {
   const own = backups.map(({ facts }) => facts);
   return listOddMembers(own, await readRecords(target, diagnosis, backups[0]));
+}
+
+/** Whether no majority agreed in this node's last run, and no later run is known to have found one. */
+export async function isUndecided(target: Target, diagnosis: Diagnosis, newest: ListedBackup | undefined) {
+  if (newest === undefined || !explainUndecided(newest.facts)) return false;
+  const records = await readRecords(target, diagnosis, newest);
+  return !records.some(
+    (record) => isOlder(newest.name, record.newest.name) && !explainUndecided(record.newest),
+  );
 }
 
 /** Says why this node's newest backup must not be the default. */

@@ -14,12 +14,16 @@ const MAX_LISTED = 20;
 const formatLossNote = ({ isBeforeLoss, isAfterLoss }: RestorableBackup): string =>
   isBeforeLoss ? 'before the loss' : isAfterLoss ? 'after the loss' : '';
 
-/** Lists the backups, and lets the operator choose. `caveat` says why the choice may be wrong. */
+/**
+ * Lists the backups, and lets the operator choose. `caveat` says why the choice may be wrong.
+ * @param reason why there is no default
+ */
 export async function pickFromList(
   target: Target,
   diagnosis: Diagnosis,
   backups: readonly RestorableBackup[],
   context: CommandContext,
+  reason?: string,
 ): Promise<{ which: string; caveat?: string | undefined; isDefault?: boolean }> {
   if (backups.length === 0) return { which: 'latest' }; // The error for `latest` names the stores that were searched.
   await checkRequirements(
@@ -28,7 +32,7 @@ export async function pickFromList(
   );
   const listed = backups.filter(({ isBeforeLoss }, index) => index < MAX_LISTED || isBeforeLoss);
   const usual = listed.find(({ isProposed }) => isProposed);
-  const doubt = usual && (await doubtNewest(target, diagnosis, usual, context));
+  const doubt = usual && ((await doubtNewest(target, diagnosis, usual, context)) ?? reason);
   const proposed = usual && !doubt ? listed.indexOf(usual) + 1 : 0;
   const where = doubt
     ? `No backup is the default: ${doubt}. To use this node's backup anyway, type ${usual.name}\n\n`

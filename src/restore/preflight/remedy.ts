@@ -1,6 +1,5 @@
 import type { CommandContext } from '../../cli/output.ts';
 import { Failure } from '../../errors.ts';
-import { explainUndecided } from '../../repository/other-nodes.ts';
 import type { RestoreArguments } from '../arguments.ts';
 import {
   type Diagnosis,
@@ -23,7 +22,7 @@ import {
   UNDECIDED_MEMBERS,
 } from '../plan/source.ts';
 import { adviseOnDataDir } from '../plan/outage.ts';
-import { findOddMembers } from './better-data.ts';
+import { findOddMembers, isUndecided } from './better-data.ts';
 import { findReasonToLeave, isClusterStalled, readPeerRevisions } from './diagnose.ts';
 import { examineOwnData } from './own-data.ts';
 import { pickFromList } from './pick-backup.ts';
@@ -98,7 +97,7 @@ async function proposeSource(
     print(outage?.text ?? '');
     // The plan repeats it only as a reason to say no, and damage is none.
     if (outage && hasData && typeof own === 'string') outage.text = '';
-    return pickFromList(target, diagnosis, sources.backups, context);
+    return pickFromList(target, diagnosis, sources.backups, context, sources.doubt);
   }
   print(describeProposal(source, sources, new Date(), replaceHealthy));
   if (source === 'peer') return { join: true };
@@ -112,7 +111,7 @@ async function gatherSources(
   diagnosis: Diagnosis,
   own: OwnData,
   context: CommandContext,
-): Promise<Sources> {
+): Promise<Sources & { doubt?: string | undefined }> {
   const data = typeof own === 'string' ? undefined : own;
   const emptied = diagnosis.newerData && diagnosis.healthyCluster;
   const peers = await readPeerRevisions(
@@ -129,7 +128,7 @@ async function gatherSources(
     },
   );
   // The newest backup can be of the wrong member, so being newer than it proves nothing.
-  if (backups[0] && explainUndecided(backups[0].facts)) {
+  if (await isUndecided(target, diagnosis, backups[0])) {
     context.print(UNDECIDED_MEMBERS);
     return { own: 'it is no source', best: undefined, backups };
   }
@@ -137,7 +136,11 @@ async function gatherSources(
   const odd = hasLoss ? [] : await findOddMembers(target, diagnosis, backups);
   const best = peers.find(({ peer }) => !odd.includes(peer.id));
   context.print(describeOddMembers(odd, data, peers));
-  if (data === undefined || odd.includes(data.memberId)) return { own: 'it is no source', best, backups };
+  if (data === undefined || odd.includes(data.memberId)) {
+    const isNewer = data !== undefined && data.revision > (backups[0]?.revision ?? Infinity);
+    const doubt = isNewer ? 'this member has newer data, although it differs' : undefined;
+    return { own: 'it is no source', best, backups, doubt };
+  }
   // If the cluster ID was lost with the WAL, a backup that one of the members has sent still has it.
   const related = backups.find(({ memberId }) => data.members.some(({ id }) => id === memberId));
   return { own: { ...data, clusterId: data.clusterId ?? related?.clusterId }, best, backups };

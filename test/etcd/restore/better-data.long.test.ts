@@ -195,6 +195,13 @@ describe('after a run has named the odd member', { concurrency: 1 }, () => {
       assert.equal(await readKey(cluster.odd), 'now');
     });
 
+  test('no backup is the default if it is the only survivor, and has newer writes', async () => {
+    await using cluster = await startWithOddMember(loseWrites, 2);
+    await putKeys(cluster.node(0), 100);
+    for (const node of cluster.nodes.slice(0, 2)) await node.pause('SIGKILL');
+    assert.equal((await showList(cluster.odd)).hasDefault, false);
+  });
+
   test('its higher revision does not keep a good member from being restored', async () => {
     await using cluster = await startWithOddMember(applyTwice, 0);
     const good = cluster.node(0);
@@ -246,6 +253,21 @@ test('after a run without a majority, a member is taken only with --from-member'
   assert.equal(hasDefault, false);
   await restoreOn(odd, ...findAdvised(output, '--from-member'), '--yes', '--start');
   assert.equal(await readKey(odd), 'later');
+});
+
+test("a run without a majority no longer counts once another node's run has found one", async () => {
+  await using cluster = await startFakeCluster(3);
+  const [first, odd, absent] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+  await loseWrites(toMember(odd), () => putKeys(odd, 20));
+  await absent.pause();
+  await backUp(first, { NODE_NAME: first.name, ETCDCTL_DIAL_TIMEOUT: '1s' });
+  absent.resume();
+  await absent.untilHealthy();
+  await runOn(absent);
+  await first.etcdctl('put', KEY, 'later');
+  for (const node of [odd, absent]) await node.pause('SIGKILL');
+  await using terminal = await startInteractiveRestore(first);
+  await terminal.expect(/Proposed: --from-member/);
 });
 
 test('a backup from while no majority agreed is restored only by its name, from any store', async () => {
