@@ -88,10 +88,11 @@ export function listIgnoredLines(
       : entry.replaceAll(/\n.*/g, '\n'),
   );
   return rest.split('\n').flatMap((line, index) => {
+    const hasOnlyNames = /^\s*export(\s+[A-Z]\w*)+\s*$/.test(line);
     const settings = [...line.matchAll(/(?<!=.*)\w+|\w+(?==)/g)].map(
       ({ 0: name, index: at }): [string, string] => [
         name,
-        line.slice(at + name.length).replaceAll(/^["']?\s*[=:]?[\s"']*|[\s"']+$/g, ''),
+        hasOnlyNames ? '' : line.slice(at + name.length).replaceAll(/^["']?\s*[=:]?[\s"']*|[\s"']+$/g, ''),
       ],
     );
     return settings.length > 0 ? { line: index + 1, settings } : [];
