@@ -3,7 +3,7 @@
 ARG BASE
 ARG ETCD
 # The job reports the version in package.json. The build fails if this one differs.
-ARG VERSION=0.6.2
+ARG VERSION=0.6.3
 
 # The pins are in FROM lines, because Dependabot does not read ARG. A release's provenance records their digests.
 FROM docker.io/library/node:26.15.1-bookworm-slim AS pinned-node

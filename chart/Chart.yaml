@@ -3,8 +3,8 @@ name: etcd-upkeep
 description: Backs up, compacts and defragments an etcd cluster, and removes nothing before a verified backup exists
 type: application
 # The chart and the image are released together, with the same version.
-version: 0.6.2
-appVersion: 0.6.2
+version: 0.6.3
+appVersion: 0.6.3
 # 1.20.0 is not supported. It is the version that `helm template` assumes if Helm 3 was built without the release build flags.
 kubeVersion: ">=1.29.0-0 || 1.20.0"
 home: https://github.com/no.owner/etcd-upkeep
@@ -20,50 +20,66 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: added
-      description: The metric `etcd_upkeep_store_limited` and the alert `EtcdUpkeepStoreLimited` show a disk that has no room for all backups.
+      description: The guard stops a write loop before etcd refuses writes, also on a single member.
     - kind: added
-      description: A check of the guard also stays after a rescue, and if etcd grows fast enough to be full before the next check.
+      description: "`status` shows the last rescue of the past day."
+    - kind: added
+      description: A run posts once which deleted Nodes had backups.
+    - kind: added
+      description: With encryption on, `check` counts the unencrypted backups.
     - kind: changed
-      description: A nearly full disk of kubelet or etcd stops the store from growing. Each verified backup then replaces at most one older backup, starting with those that the most frequent rule keeps.
+      description: With backups on node disks, `restore` has no default, and `latest` refuses, if another node has or may have a newer backup.
     - kind: changed
-      description: "`status` needs an action, and `check` warns, if backups are on and there is none."
+      description: "`restore` does not propose a member that the last run has outvoted, nor any if no majority agreed. `--from-member` takes it, even if it has lost writes."
     - kind: changed
-      description: With `backup.schedule`, a backup is overdue by that schedule.
+      description: If the members differ and no majority agrees, runs back them up in turns.
     - kind: changed
-      description: A step that has nothing to do is skipped with a warning, also during an upgrade of etcd, or if a member joins.
+      description: Runs, `status` and `check` call etcd nearly full from the same usage as the guard.
     - kind: changed
-      description: After a rescue, the chat is notified again at 80, 90 and 97 % of the quota. After three equal rescues in one day, further ones are posted less often.
+      description: "`backup` waits for a slow backup instead of exiting with 6, and lets a waiting run go first."
     - kind: changed
-      description: Chat messages point to `etcd-upkeep help CODE`. Advice names `kubectl set env`, and the largest resource and namespace.
+      description: "`etcd_upkeep_store_limited` stays 1 until all backups that the rules keep would fit."
     - kind: changed
-      description: The installation guide builds the chart's default image name, and pins an imported image.
+      description: The alerts on a failed Job wait while an earlier Job of its CronJob is active, because it may only have waited for that one's lock.
     - kind: changed
-      description: The drill and Compose use etcd 3.7.5.
+      description: Helm's notes keep `NO ALERTS` if there is only a chat.
     - kind: changed
-      description: "`fleet` is faster, and takes more memory."
+      description: The data loss alarm checks each kube-apiserver's prefix, as with Kamaji, and ignores the end of its Jobs and Pods.
+    - kind: changed
+      description: "`prune` names the backups that it deletes, `runs` shows a success whose pod is gone, and `history` names its node."
+    - kind: changed
+      description: The warning `quota-nearly-full` also says what to do about history.
+    - kind: changed
+      description: Errors are clearer for etcd's HTTP port, unreadable `backup.files`, and S3 servers that require virtual hosts.
+    - kind: changed
+      description: On CPUs without SHA instructions, a backup takes about 11 % longer.
     - kind: fixed
-      description: On a nearly full disk, a write loop, one large backup, hourly backups or failing runs could delete weeks of backups.
+      description: "`restore --join` could discard the only good data, if the other members had started empty after a restore with `etcdutl`."
     - kind: fixed
-      description: A member that differed and was ahead was backed up as verified, and the manual advised replacing the good members.
+      description: "`rclone serve s3` was refused as a store."
     - kind: fixed
-      description: "`restore --join` refused such a member because of its higher revision."
+      description: A single member that does not listen on loopback was not found.
     - kind: fixed
-      description: Mixed minor versions of etcd, or an enabled downgrade, kept a rescue from ending NOSPACE.
+      description: With a bucket, drills and `recover.sh` could not start on a cluster without workers. They still prefer a worker.
     - kind: fixed
-      description: A check of the guard left during a flood, and one with little time left started no run.
+      description: "A Job on a dead node stopped all later runs, backups or drills. The CronJobs now have `concurrencyPolicy: Allow`."
     - kind: fixed
-      description: "`status` and `check` counted backups on nodes that had been deleted."
+      description: A run succeeded if a voting member failed during a night without other work.
     - kind: fixed
-      description: "`fleet`, `drill` and `fetch` sent to the heartbeat and the other sinks of the service or the node script."
+      description: A failed deletion on a tight disk, and a ping that healthchecks.io ignores, were not reported.
     - kind: fixed
-      description: On a disk at its reserve, a run deleted the temporary file of a running `copy`.
+      description: The guard's time until the quota could be far too long. It now follows the current pace, or is left out.
+    - kind: fixed
+      description: After a failed backup at NOSPACE, a check exited with 5 instead of 4, and could wait for hours before it tried again.
+    - kind: fixed
+      description: With a node's clock ahead, every check of a steady, nearly full file took a backup.
     - kind: security
-      description: "`--identity` sends the age key through `kubectl exec` into the pod's memory, so it never reaches etcd."
+      description: A heartbeat's body could name a namespace. It now has a fixed list of fields.
     - kind: security
-      description: Compose, `docker-run.sh` and the fleet's workflow never pull an image below `localhost/`.
+      description: "`export` in `/etc/etcd-upkeep.env` silently turned off encryption, a dry run or a retention rule. Runs now refuse such a line."
   artifacthub.io/images: |
     - name: etcd-upkeep
-      image: localhost/etcd-upkeep/etcd-upkeep:0.6.2
+      image: localhost/etcd-upkeep/etcd-upkeep:0.6.3
       platforms:
         - linux/amd64
         - linux/arm64

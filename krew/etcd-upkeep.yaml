@@ -4,7 +4,7 @@ kind: Plugin
 metadata:
   name: etcd-upkeep
 spec:
-  version: v0.6.2
+  version: v0.6.3
   homepage: https://github.com/no.owner/etcd-upkeep
   shortDescription: Run etcd backups and maintenance, and read backups
   description: |
@@ -17,6 +17,6 @@ spec:
     - selector:
         matchExpressions:
           - { key: os, operator: In, values: [darwin, linux] }
-      uri: https://github.com/no.owner/etcd-upkeep/releases/download/v0.6.2/kubectl-etcd_upkeep.tar.gz
+      uri: https://github.com/no.owner/etcd-upkeep/releases/download/v0.6.3/kubectl-etcd_upkeep.tar.gz
       sha256: "0000000000000000000000000000000000000000000000000000000000000000"
       bin: kubectl-etcd_upkeep

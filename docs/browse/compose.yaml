@@ -56,7 +56,7 @@ x-restricted: &restricted
 
 x-etcd-upkeep: &etcd-upkeep
   <<: *restricted
-  image: ${ETCD_UPKEEP_IMAGE:-localhost/etcd-upkeep/etcd-upkeep:0.6.2}
+  image: ${ETCD_UPKEEP_IMAGE:-localhost/etcd-upkeep/etcd-upkeep:0.6.3}
   pull_policy: never # for localhost/ only: any local listener could serve that name. Pull another ETCD_UPKEEP_IMAGE yourself
 
 x-etcd: &etcd

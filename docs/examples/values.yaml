@@ -8,7 +8,7 @@ dryRun: false
 
 image:
   repository: localhost/etcd-upkeep/etcd-upkeep # with a registry: registry.example.com/etcd-upkeep
-  tag: 0.6.2
+  tag: 0.6.3
 # If your registry requires a password, create this Secret and uncomment the last line:
 #   kubectl -n kube-system create secret docker-registry registry \
 #     --docker-server=HOST --docker-username=USER --docker-password=PASSWORD

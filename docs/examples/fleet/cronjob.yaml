@@ -18,7 +18,7 @@ spec:
           securityContext: { runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
           containers:
             - name: fleet
-              image: localhost/etcd-upkeep/etcd-upkeep:0.6.2
+              image: localhost/etcd-upkeep/etcd-upkeep:0.6.3
               imagePullPolicy: Never # for localhost/ only: remove this line if you use a registry
               args: [fleet, --expect, "prod,edge"]
               env:

@@ -18,7 +18,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - env:
-          IMAGE: localhost/etcd-upkeep/etcd-upkeep:0.6.2
+          IMAGE: localhost/etcd-upkeep/etcd-upkeep:0.6.3
         # Docker would pull a localhost/ image from whatever listens on the runner's ports 443 and 80.
         run: >-
           case $IMAGE in localhost/*) pull=never ;; *) pull=missing ;; esac;

@@ -9,7 +9,7 @@ spec:
   source:
     repoURL: oci://localhost/etcd-upkeep/charts/etcd-upkeep
     path: "."
-    targetRevision: 0.6.2
+    targetRevision: 0.6.3
     helm:
       valuesObject:
         clusterName: production

@@ -17,7 +17,7 @@ spec:
       sources:
         - repoURL: oci://localhost/etcd-upkeep/charts/etcd-upkeep
           path: "."
-          targetRevision: 0.6.2
+          targetRevision: 0.6.3
           helm:
             releaseName: etcd-upkeep
             valueFiles:

@@ -11,7 +11,7 @@ spec:
     mediaType: application/vnd.cncf.helm.chart.content.v1.tar+gzip
     operation: copy
   ref:
-    tag: 0.6.2
+    tag: 0.6.3
 ---
 apiVersion: helm.toolkit.fluxcd.io/v2
 kind: HelmRelease

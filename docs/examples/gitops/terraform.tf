@@ -4,7 +4,7 @@ resource "helm_release" "etcd_upkeep" {
   namespace  = "kube-system"
   repository = "oci://localhost/etcd-upkeep/charts"
   chart      = "etcd-upkeep"
-  version    = "0.6.2"
+  version    = "0.6.3"
 
   # If the chart creates a PVC, add wait = false. Otherwise Terraform can time out after 300 seconds.
 

@@ -5,9 +5,9 @@ version: 1.0.0
 dependencies:
   - name: etcd-upkeep
     alias: etcd-main
-    version: 0.6.2
+    version: 0.6.3
     repository: oci://localhost/etcd-upkeep/charts
   - name: etcd-upkeep
     alias: etcd-events
-    version: 0.6.2
+    version: 0.6.3
     repository: oci://localhost/etcd-upkeep/charts
