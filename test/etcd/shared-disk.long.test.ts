@@ -60,6 +60,15 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
       assert.match(node.reports.map(({ limitedBySpace }) => (limitedBySpace ? 1 : 0)).join(''), states);
     });
 
+  test('one large backup is no limit while the next one fits', async (t) => {
+    await using node = await createNode(t);
+    await node.leave(0.15, 14);
+    await node.passNights(9);
+    await fill(node.cluster, { prefix: '/registry/events/default/', keys: 200, valueBytes: 20_000 });
+    await node.passNights(1);
+    assert.deepEqual([node.reports.at(-1)?.limitedBySpace, node.chat.take()], [undefined, []]);
+  });
+
   test('the limit is reported if backups use the reserve because the members differ', async (t) => {
     await using node = await createNode(t, { BACKUP_KEEP_LAST: '2' }, { size: 3 });
     await node.leave(0.15, 4.5);

@@ -43,7 +43,7 @@ export async function replaceOne(run: Run, own: Manifest, losses: LossDecision |
 /**
  * Whether fewer backups fit on a shared disk than the rules keep, once a backup that is not yet published has been added, and the
  * outdated ones are gone. Its manifest records that as `isStoreShort`, for the report and the next run.
- * The state begins when the stored backups no longer fit. It ends only when the most that the rules keep would fit, because their
+ * The state begins when the next backup would use the reserve. It ends only when the most that the rules keep would fit, because their
  * number varies from night to night. That is an estimate, so it deletes nothing.
  */
 export async function predictLimit(run: Run, own: Manifest, losses: LossDecision | undefined) {
@@ -54,9 +54,10 @@ export async function predictLimit(run: Run, own: Manifest, losses: LossDecision
     : await measureIfTight({ ...run, pendingBytes: own.stored.size }, countAmple(run));
   if (!space?.soft) return false;
   const { remove } = await previewRetention(store, { config, cluster, keep, lost: Promise.resolve(losses) });
+  const free = space.free + sumSizes(remove);
+  if (free - own.stored.size < space.soft.bytes) return true;
+  if (!space.backups[0]?.isStoreShort) return false;
   const staying = space.backups.filter(({ name }) => !remove.some((entry) => entry.name === name));
   const backups = own.hold === undefined ? [own, ...staying] : staying;
-  const after = { ...space, free: space.free + sumSizes(remove), next: own.stored.size, backups };
-  const wanted = space.backups[0]?.isStoreShort ? estimateKept(keep) : 0;
-  return countFittingBackups(after) < Math.max(wanted, backups.length);
+  return countFittingBackups({ ...space, free, next: own.stored.size, backups }) < estimateKept(keep);
 }
