@@ -57,8 +57,11 @@ export function explainNewerBackup({ newest, records, node, hasPeers, now }: Nod
   const own = newest?.facts;
   const isElsewhere = (other: string | undefined): boolean => other !== (node ?? own?.node);
   // The backups that follow a loss are worse, so only the last one before it counts.
-  const [loss] = mergeLosses(records.flatMap((record) => record.losses))
-    .filter(({ state, noticedAt }) => state === 'open' && own && Date.parse(noticedAt) > getStartTime(own))
+  const open = mergeLosses(records.flatMap((record) => record.losses)).filter(
+    ({ state }) => state === 'open',
+  );
+  const [loss] = open
+    .filter(({ noticedAt }) => own && Date.parse(noticedAt) > getStartTime(own))
     .toSorted((a, b) => Date.parse(a.noticedAt) - Date.parse(b.noticedAt));
   if (own && loss)
     return isOlder(own.name, loss.backup) && loss.node && isElsewhere(loss.node)
@@ -75,8 +78,14 @@ export function explainNewerBackup({ newest, records, node, hasPeers, now }: Nod
     .filter(({ startedAt }) => !isAhead({ at: new Date(startedAt) }, now.getTime()))
     .toSorted((a, b) => compareNames(b.name, a.name));
   const newer = current.find((one) => one.name !== own?.name && isElsewhere(one.node));
-  if (newer !== undefined)
-    return `the node ${newer.node} has a newer backup, ${newer.name}, taken ${formatWhen(newer.startedAt, now)}. Run the restore there`;
+  if (newer !== undefined) {
+    const found = `the node ${newer.node} has a newer backup, ${newer.name}, taken ${formatWhen(newer.startedAt, now)}`;
+    const earlier = open.find(({ backup }) => isOlder(backup, newer.name));
+    return earlier === undefined
+      ? `${found}. Run the restore there`
+      : `${found}, but data loss is suspected before it. To get that data back, restore ${earlier.backup}` +
+          (earlier.node ? ` on the node ${earlier.node}` : '');
+  }
 
   if (newest === undefined || current.length > 0 || !hasPeers) return undefined;
   // The gaps between one node's backups say nothing about the schedule.

@@ -13,7 +13,7 @@ import type { RestoreArguments } from '../arguments.ts';
 import { type ListedBackup, type RestorableBackup, tryListBackups } from '../backups.ts';
 import { tryWithClient } from '../cluster/client.ts';
 import { READ_TIMEOUT_MS } from '../cluster/records.ts';
-import type { Diagnosis } from '../plan/diagnosis.ts';
+import { describeLosses, type Diagnosis } from '../plan/diagnosis.ts';
 import { refusalError } from '../plan/errors.ts';
 import { listClientUrls } from '../plan/members.ts';
 import type { Target } from '../target.ts';
@@ -70,9 +70,11 @@ export async function refuseOlderBackup(
   context: CommandContext,
 ): Promise<void> {
   if (!isNodeDisk(target.node.root, context)) return;
-  const [newest] = await tryListBackups({ ...context, note: () => undefined }, diagnosis.own.data?.clusterId);
-  const doubt = await doubtNewest(target, diagnosis, newest, context);
-  if (doubt !== undefined) throw doubtfulBackupError(doubt, newest?.name, given);
+  const backups = await tryListBackups({ ...context, note: () => undefined }, diagnosis.own.data?.clusterId);
+  const doubt = await doubtNewest(target, diagnosis, backups[0], context);
+  if (doubt === undefined) return;
+  context.print(describeLosses(backups, new Date()));
+  throw doubtfulBackupError(doubt, backups[0]?.name, given);
 }
 
 export function doubtfulBackupError(

@@ -148,6 +148,18 @@ describe('with backups on node disks', { concurrency: 1 }, () => {
     assert.equal((await showList(first, '--replace-healthy')).hasDefault, true);
   });
 
+  test('after a loss, the refusal of latest names the last good backup on every node', async () => {
+    await using cluster = await startFakeCluster(3);
+    const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+    await putKeys(first, 300);
+    const good = await runOn(first);
+    await first.etcdctl('del', '--prefix', '/key/');
+    await runOn(first);
+    await runOn(second);
+    for (const node of [first, third])
+      assertMentions(await failOn(node, 5, 'restore-newer-data', ...operator.FORCE), good, 'cp-1');
+  });
+
   test("a newer backup of the emptied cluster does not displace another node's good one", async () => {
     await using cluster = await startFakeCluster(3);
     const [first, second] = [cluster.node(0), cluster.node(1)];
