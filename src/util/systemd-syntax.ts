@@ -88,7 +88,7 @@ export function listIgnoredLines(
       : entry.replaceAll(/\n.*/g, '\n'),
   );
   return rest.split('\n').flatMap((line, index) => {
-    const hasOnlyNames = /^\s*export(\s+[A-Z]\w*)+\s*$/.test(line);
+    const hasOnlyNames = /^\s*export(\s+[A-Z]\w*)+\s*(#.*)?$/.test(line);
     const settings = [...line.matchAll(/(?<!=.*)\w+|\w+(?==)/g)].map(
       ({ 0: name, index: at }): [string, string] => [
         name,

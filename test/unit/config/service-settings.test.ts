@@ -60,6 +60,7 @@ test('a line is refused if a run would lack its safeguard', async () => {
     ['export BACKUP_KEEP_LAST=0', undefined, { BACKUP_KEEP_LAST: '0' }],
     ['export BACKUP_KEEP_DAILY', undefined, { BACKUP_KEEP_DAILY: '14' }],
     ['export BACKUP_KEEP_DAILY BACKUP_KEEP_WEEKLY', undefined, { BACKUP_KEEP_DAILY: '14' }],
+    ['export BACKUP_KEEP_DAILY # two weeks', undefined, { BACKUP_KEEP_DAILY: '14' }],
     ['export DRY_RUN=false'],
     ['export BACKUP_AGE_RECIPIENTS='],
     ['export LOG_LEVEL=debug'],
