@@ -92,7 +92,7 @@ Sets .Derived.variables to these maps of variables:
   "DEFRAG_WAIT" .defrag.wait
   "DEFRAG_TIMEOUT" .defrag.timeout
   "DEFRAG_ALLOW_KNOWN_BAD_VERSIONS" .defrag.allowKnownBadVersions
-  "GUARD_QUOTA_USAGE" (or .guard.enabled .guard.staticPod.enabled | ternary (include "etcd-upkeep.toNumber" .guard.quotaUsage) "")
+  "GUARD_QUOTA_USAGE" (include "etcd-upkeep.toNumber" .guard.quotaUsage)
 ) }}
 {{- end }}
 

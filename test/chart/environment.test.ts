@@ -135,13 +135,6 @@ describe('the environment', () => {
     }
   });
 
-  test("runs get the guard's threshold only if there is a guard", async () => {
-    const guard = { quotaUsage: 0.5, enabled: false };
-    const read = async (values: object) =>
-      (await renderEnv({ values: { ...NO_TLS, guard: { ...guard, ...values } } }))['GUARD_QUOTA_USAGE'];
-    assert.deepEqual([await read({}), await read({ staticPod: { enabled: true } })], [undefined, '0.5']);
-  });
-
   test('every value sets its variable', async () => {
     const rendered = await renderEnv({ values: EVERY_VALUE });
     assert.deepEqual(rendered, {
