@@ -88,6 +88,7 @@ export function listIgnoredLines(
       : entry.replaceAll(/\n.*/g, '\n'),
   );
   return rest.split('\n').flatMap((line, index) => {
+    if (/^\uFEFF\s*[#;]/.test(line)) return []; // a comment that a Windows editor has saved
     const hasOnlyNames = /^\s*export(\s+[A-Z]\w*)+\s*(#.*)?$/.test(line);
     const settings = [...line.matchAll(/(?<!=.*)\w+|\w+(?==)/g)].map(
       ({ 0: name, index: at }): [string, string] => [

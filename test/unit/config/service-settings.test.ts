@@ -39,6 +39,7 @@ test('an ignored line that names a variable gets a warning with its number, and 
 
 test("assignments, comments, values and other programs' variables get no warning", async () => {
   const lines = [
+    '\uFEFF# DRY_RUN=true',
     ' CLUSTER_NAME = a',
     '# export DRY_RUN=true',
     ' ; DRY_RUN',
