@@ -1,6 +1,8 @@
-import { isComplete, readCatalog } from '../backup/catalog.ts';
-import type { BackupFacts } from '../backup/loss/formats.ts';
+import { type CatalogEntry, createEntry, isComplete, readCatalog } from '../backup/catalog.ts';
+import { mergeLosses } from '../backup/loss/decide.ts';
+import type { BackupFacts, NodeRecord } from '../backup/loss/formats.ts';
 import { readNodeRecords, selectRecords } from '../backup/loss/records.ts';
+import { selectRemnants, selectRescues } from '../backup/retention.ts';
 import { ignoreStoreFailure } from '../errors.ts';
 import { ignoreEtcdError } from '../etcd/errors.ts';
 import { withAbort } from '../util/async.ts';
@@ -37,24 +39,52 @@ async function warnAndRecord(run: Run): Promise<void> {
   const unreported = gone.filter(({ name }) => !reported.includes(name));
   if (unreported.length === 0) return;
 
-  const missing = await omitStored(run, unreported, present);
+  const missing = await omitStored(run, unreported, present, records);
   if (missing.length > 0) recorder.warnAndLog('backups-lost', describeGoneNodes(missing));
   await withAbort(recordReportedBackups(run, gone), signal);
 }
 
 /**
- * Omits the backups that one of the stores has. A store that has another node's newest backup gets those of all nodes, as a
+ * Omits the nodes whose backups one of the stores has. A store that has another node's newest backup gets those of all nodes, as a
  * second store does, or a share that they mount at the same path.
  */
-async function omitStored(run: Run, gone: readonly BackupFacts[], present: readonly BackupFacts[]) {
+async function omitStored(
+  run: Run,
+  gone: readonly BackupFacts[],
+  present: readonly BackupFacts[],
+  records: readonly NodeRecord[],
+) {
   const stores = [run.store, await openSecondStore(run).catch(ignoreStoreFailure)].filter(
     (store) => store !== undefined,
   );
   const listings = await Promise.all(
     stores.map((store) => withStoreLimit(LISTING_TIMEOUT_MS, store, readCatalog).catch(ignoreStoreFailure)),
   );
-  const names = new Set(
-    listings.flatMap((listing = []) => listing.filter(isComplete).map(({ name }) => name)),
+  const stored = new Map(
+    listings.flatMap((listing = []) => listing.filter(isComplete).map((entry) => [entry.name, entry])),
   );
-  return present.some(({ name }) => names.has(name)) ? [] : gone.filter(({ name }) => !names.has(name));
+  if (present.some(({ name }) => stored.has(name))) return [];
+
+  const held = mergeLosses(records.flatMap(({ losses }) => losses)).filter(({ state }) => state === 'open');
+  return gone.filter(
+    ({ name, node }) =>
+      !stored.has(name) &&
+      (!hasExpired(run, name, [...stored.values()], records) ||
+        held.some((loss) => loss.node === node && !stored.has(loss.backup))),
+  );
+}
+
+/** Whether retention would have removed the backup from among the stored ones. Then a share lacks it too. */
+function hasExpired(
+  run: Run,
+  name: string,
+  stored: readonly CatalogEntry[],
+  records: readonly NodeRecord[],
+): boolean {
+  const absent = [createEntry(name) ?? []].flat();
+  const retention = { keep: run.config.backup.keep, now: new Date(), own: '' };
+  const expired = records.some(({ rescue }) => rescue?.name === name)
+    ? selectRescues(absent, stored, retention)
+    : selectRemnants(stored, absent, retention);
+  return expired.length > 0;
 }
