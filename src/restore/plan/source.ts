@@ -54,8 +54,10 @@ export function findLostWrites(own: RecoverableData, backups: readonly ListedBac
   );
   if (newest === undefined || own.appliedIndex <= newest.appliedIndex || own.revision >= newest.revision)
     return undefined;
-  // If the members differed, the revision of one says nothing about another.
-  if (newest.facts.oddMembers && newest.memberId !== own.memberId) return undefined;
+  // If the members differed, the backup's revision says nothing about one that was not in its majority.
+  const { oddMembers } = newest.facts;
+  const mayDiffer = oddMembers?.length === 0 || oddMembers?.includes(own.memberId);
+  if (mayDiffer && newest.memberId !== own.memberId) return undefined;
   return `its database is damaged (it is newer than the backup ${newest.name}, but has revision ${own.revision} instead of at least ${newest.revision})`;
 }
 

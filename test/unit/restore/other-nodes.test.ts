@@ -4,6 +4,7 @@ import { describeMissingHistory } from '../../../src/backup/loss/compare.ts';
 import type { BackupFacts, NodeRecord } from '../../../src/backup/loss/formats.ts';
 import { formatJoinCommand } from '../../../src/etcd/join-command.ts';
 import { explainNewerBackup, listOddMembers, type NodeView } from '../../../src/repository/other-nodes.ts';
+import { findLostWrites } from '../../../src/restore/plan/source.ts';
 import { fake, NOW } from './facts.ts';
 
 function takeAt(hoursAgo: number, node: string, fields: Partial<BackupFacts> = {}): BackupFacts {
@@ -115,4 +116,16 @@ test('the printed join has only a host that is safe to paste', () => {
     ),
     ['10.0.0.1', '::1', 'a:7001', 'HOST', 'HOST'],
   );
+});
+
+function isDamaged(memberId: string, oddMembers?: string[]): boolean {
+  const facts = takeAt(1, 'cp-1', oddMembers && { oddMembers });
+  const own = { clusterId: 'a', memberId, appliedIndex: 20, revision: 5 };
+  const backup = { clusterId: 'a', memberId: '1', appliedIndex: 10, revision: 8, facts };
+  return findLostWrites(fake(own), [fake(backup)]) !== undefined;
+}
+
+test("a backup's revision shows lost writes only for its own member, or one that agreed with it", () => {
+  assert.deepEqual([isDamaged('2'), isDamaged('1', []), isDamaged('2', ['3'])], [true, true, true]);
+  assert.deepEqual([isDamaged('2', []), isDamaged('3', ['3'])], [false, false]);
 });
