@@ -45,6 +45,7 @@ async function runWithLock(config: Config, context: RunContext): Promise<void> {
   if (config.dryRun) {
     await previewRun(config, context, inspected);
     const store = await openStore(config.backup.store, clusterName, signal);
+    await warnOfGoneNodes({ ...context, ...inspected, config, clusterName, store });
     return await warnOfSmallStore({ store, config, cluster: inspected.cluster, recorder });
   }
 
@@ -78,7 +79,7 @@ async function runSteps(run: Run): Promise<void> {
   const { config, recorder } = run;
   await recorder.runUnreported('compare', () => compareBeforeBackup(run));
   const { guarantee, losses } = await recorder.runStep('backup', () => backUp(run));
-  await warnOfGoneNodes(run);
+  await warnOfGoneNodes(run, guarantee?.kind === 'verified' ? guarantee.manifest.name : undefined);
   const isAnnounced = await announceBackup(run, guarantee);
   const isMarked = await writeMark(run);
   await recorder.tryPlanned('prune', run.plan.steps.prune, () => prune(run, guarantee, losses));

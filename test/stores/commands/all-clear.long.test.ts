@@ -210,8 +210,21 @@ test('the backups of deleted nodes do not count, and the next run reports their 
   await add('b-1', 'b-2', 'b-3');
   await remove('a-1', 'a-2', 'a-3');
   assert.deepEqual(Object.keys(await assertAction(on('b-1'), 'backups-lost')), ['reason']);
+  // A dry run does not use up the warning.
+  const preview = getReport(await runCommand(['run'], { ...on('b-1'), DRY_RUN: 'true' }));
+  assert.ok(preview.warningCodes.includes('backups-lost'));
   assert.deepEqual([await countLossWarnings(on('b-1')), await countLossWarnings(on('b-2'))], [1, 0]);
   await assertAction(on('b-3'));
+});
+
+test('the first backup on a new node does not hide the loss of all earlier ones', async () => {
+  const { on, add, remove } = createNodes('last');
+  const keepOne = (node: string) => ({ ...on(node), BACKUP_KEEP_LAST: '1' });
+  await add('a-1');
+  await backUp(keepOne('a-1'));
+  await add('b-1');
+  await remove('a-1');
+  assert.equal(await countLossWarnings(keepOne('b-1')), 1);
 });
 
 test('a backup counts while its Node exists, but not on a new Node with the same name', async () => {
