@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { COMPACT_REV_KEY } from '../../support/etcd/compaction.ts';
+import { COMPACT_REV_KEY, compactLikeApiServer } from '../../support/etcd/compaction.ts';
 import { floodUntilFull } from '../../support/etcd/nearly-full.ts';
 import { startLoopCluster } from '../../support/etcd/write-loop.ts';
 import { runJson } from '../../support/process/run-command.ts';
@@ -88,15 +88,30 @@ describe('a write loop', { concurrency: 2 }, () => {
     assert.ok((await etcd.readSizes()).inUse > 80);
   });
 
-  test('the pause after its rescue posts nothing, and ends for a flood of live data', async () => {
+  test("a file that grows during its rescue gets only that rescue's message", async () => {
+    await using etcd = await startLoopCluster();
+    await using job = await startJob(etcd.env, { args: ['guard', '--stay=1h'], timeoutMs: 3_600_000 });
+    const loop = etcd.write({ perMinute: 20, until: () => job.lines.some(hasMessage('starting a run')) });
+    await job.waitForLine(({ step }) => step === 'lock', 120_000);
+    job.kill('SIGSTOP');
+    await loop;
+    await etcd.write({ perMinute: 60, until: (inUse) => inUse > 94 });
+    etcd.hook.take(); // the warning from before the rescue
+    job.kill('SIGCONT');
+    await job.waitForLine(hasMessage('report'));
+    const end = Date.now() + 25_000;
+    await etcd.write({ perMinute: 5, until: () => Date.now() > end });
+    const texts = etcd.hook.take().map(({ text }) => text);
+    assert.equal(texts.length, 1, texts.join('\n'));
+  });
+
+  test('the pause after its rescue ends for a flood of live data', async () => {
     await using etcd = await startLoopCluster({ size: 3 });
     await using job = await startJob(etcd.env, { args: ['guard', '--stay=1h'], timeoutMs: 3_600_000 });
     const countRuns = () => job.lines.filter(hasMessage('report')).length;
     await etcd.write({ perMinute: 20, until: () => countRuns() > 0 });
-    etcd.hook.take();
     const before = job.lines.length;
     await etcd.write({ perMinute: 30, isLive: true, until: (inUse) => inUse > 75 });
-    assert.ok(etcd.hook.take().length <= 1, "only the rescue's own message");
     await etcd.write({ perMinute: 10, isLive: true, until: (inUse) => inUse > 82 });
     await job.waitForLine(
       (line) =>
@@ -162,5 +177,15 @@ test('without kube-apiserver, the advice of a run ends the warning about kept hi
   const warnings = getReport(await runJob(etcd.env)).warnings.join();
   const [, name = '', value = ''] = /If it is history, .*?(\w+)=(\w+)/.exec(warnings) ?? [];
   assert.deepEqual(getReport(await runJob({ ...etcd.env, [name]: value })).warningCodes, []);
+  assert.equal((await runJson(['status'], etcd.env)).verdict.needsAction, false);
+});
+
+test("with kube-apiserver, slower clients end a run's warning about kept history", async () => {
+  await using etcd = await startLoopCluster({ live: 5, file: 92 });
+  assert.deepEqual(getReport(await runJob(etcd.env)).warningCodes, ['quota-nearly-full']);
+  const end = Date.now() + 3000;
+  await etcd.write({ perMinute: 1, until: () => Date.now() > end });
+  await compactLikeApiServer(etcd.cluster);
+  assert.deepEqual(getReport(await runJob(etcd.env)).warningCodes, []);
   assert.equal((await runJson(['status'], etcd.env)).verdict.needsAction, false);
 });
