@@ -22,7 +22,8 @@ const UNUSABLE = 0.02;
 export function measurePace(before: Sizes | undefined, { at, usage = 0, inUse }: Sizes): Pace {
   if (before === undefined || inUse - before.inUse < -NOISE) return { kind: 'unknown' };
   const growth = inUse - before.inUse;
-  if (growth <= 0) return { kind: 'level' };
+  // If a file beyond the quota accepts writes, the quota has been raised, and the real one is unknown.
+  if (growth <= 0 || (before.usage ?? 0) > 1) return { kind: 'level' };
   const isFileGrowing = usage > (before.usage ?? 0);
   const findFullAt = (size: number): number => at + ((1 - size) / growth) * (at - before.at);
   // Writes use free pages first. If the file grows all the same, they are too scattered.
