@@ -56,8 +56,9 @@ export async function gatherKnowledge(
   };
 
   // A wiped cluster keeps its ID, and may have passed the old revision again.
-  const { lock } = findNewestWithSameId(listKnownBackups(knowledge), current) ?? {};
-  const mayAsk = threshold > 0 && lock !== undefined && cluster.leaderId !== undefined;
+  const { lock, oddMembers } = findNewestWithSameId(listKnownBackups(knowledge), current) ?? {};
+  // If the members differed, the lock's revision can be that of any of them.
+  const mayAsk = threshold > 0 && lock !== undefined && !oddMembers && cluster.leaderId !== undefined;
   return { ...knowledge, isOtherHistory: mayAsk && (await lacksLockInHistory(client, lock)) };
 }
 

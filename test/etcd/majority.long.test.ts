@@ -171,3 +171,20 @@ describe('without a majority, runs take turns', { concurrency: 1 }, () => {
       }
     });
 });
+
+// The first member can answer for the lock, with a revision that means something else on the others.
+test('stopping an outvoted member raises no loss alarm', async () => {
+  await using cluster = await startCluster({ size: 3 });
+  const [odd = assert.fail(), good = assert.fail()] = cluster.members.toSorted((a, b) =>
+    Number(BigInt(`0x${a.id}`) - BigInt(`0x${b.id}`)),
+  );
+  await cluster.moveLeaderTo(good);
+  await putKeys(good, 50);
+  await FAULTS.behind(odd);
+  const env = { ...maintain(cluster), ETCDCTL_ENDPOINTS: good.clientUrl, ETCDCTL_DIAL_TIMEOUT: '1s' };
+  assert.ok(getReport(await runJob(env)).problemCodes.includes('members-differ'));
+  await odd.stop();
+  const report = getReport(await runJob(env));
+  assertSteps(report, { backup: 'done' });
+  assert.ok(!report.warningCodes.includes('data-loss-suspected'));
+});
