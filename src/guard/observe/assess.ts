@@ -92,6 +92,7 @@ export async function assessRescue(
     past: newest,
     sinceRescueMs: lastRescue && now.getTime() - lastRescue.getTime(),
     sinceLoopMs: lastLoop && now.getTime() - lastLoop.getTime(),
+    inUse: seen.probes.at(-1)?.inUse,
     now,
     isLooping: seen.canStopLoop ? () => watchForLoop(client, cluster, config, fillsSoon) : undefined,
     async readPaces() {

@@ -34,6 +34,8 @@ interface Examination extends SteadyFacts {
   sinceRescueMs?: number | undefined;
   /** The time since a rescue on any node has stopped a write loop. */
   sinceLoopMs?: number | undefined;
+  /** The probe's size in use, as a part of the quota. The check examines once when that passes GUARD_QUOTA_USAGE. */
+  inUse?: number | undefined;
   /** Whether a write loop will fill etcd soon. */
   isLooping?: (() => Promise<boolean>) | undefined;
   /** The paces from the last probes until now. */
@@ -53,9 +55,9 @@ export async function examineMember(examination: Examination): Promise<RescueDec
   const { status } = fullest;
   let looping: Promise<boolean> | undefined;
   const isLooping = (): Promise<boolean> | undefined => (looping ??= examination.isLooping?.());
-  const { sinceLoopMs = Infinity } = examination;
+  const { sinceLoopMs = Infinity, inUse = 0 } = examination;
   // The pause after a write loop ends early if other writes have taken the room.
-  const hasRoom = status.dbSizeInUse < config.guard.quotaUsage * fullest.quotaBytes;
+  const hasRoom = inUse < config.guard.quotaUsage;
   if (sinceLoopMs < config.guard.minPauseMs && fullest.usage < MAX_USAGE && (hasRoom || (await isLooping())))
     return toLoopDecision(sinceLoopMs);
 
