@@ -78,6 +78,16 @@ describe('a write loop', { concurrency: 2 }, () => {
       assert.match(String(lines.find(({ msg }) => msg === 'starting a run')?.reason), /NOSPACE/);
     });
 
+  test('a file beyond an outdated QUOTA_BYTES gets no rescue for its heartbeats', async () => {
+    await using etcd = await startLoopCluster({ size: 3, live: 50, file: 0 });
+    const end = Date.now() + 40_000;
+    const { reports } = await etcd.watch(
+      { perMinute: 0.5, until: () => Date.now() > end },
+      { QUOTA_BYTES: String(20 * MIB) },
+    );
+    assert.deepEqual(reports, []);
+  });
+
   test('if its backup fails, nothing is compacted', async () => {
     await using etcd = await startLoopCluster();
     const { reports } = await etcd.watch(
@@ -95,7 +105,8 @@ describe('a write loop', { concurrency: 2 }, () => {
     await job.waitForLine(({ step }) => step === 'lock', 120_000);
     job.kill('SIGSTOP');
     await loop;
-    await etcd.write({ perMinute: 60, until: (inUse) => inUse > 94 });
+    const grownAt = Date.now() + 7000;
+    await etcd.write({ perMinute: 60, until: () => Date.now() > grownAt });
     etcd.hook.take(); // the warning from before the rescue
     job.kill('SIGCONT');
     await job.waitForLine(hasMessage('report'));

@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startJob } from '../process/run-job.ts';
 import { hasMessage } from '../run/log-lines.ts';
@@ -50,8 +50,11 @@ export async function startLoopCluster(setup: Setup = {}) {
   await cluster.etcdctl('compact', String(compacted));
   await runInParallel(3000, 50, (index) => put(`leases/default/${index % 10}`, 10));
   await cluster.etcdctl('put', COMPACT_REV_KEY, String(compacted));
-  while ((await readSizes()).file < file)
+  for (let reached = (await readSizes()).file; reached < file; reached = (await readSizes()).file) {
     await runInParallel(countValues(0.5), 1, () => put('configmaps/default/loop', valueBytes));
+    // The size shows a write only after etcd has committed it, so without a pause the file ends several percent larger.
+    if (reached > file - 6) await sleep(150);
+  }
 
   /** Writes at an even pace, beside ten small writes a second. @returns the number of refused writes */
   async function write({ perMinute, isLive, until }: Writes): Promise<number> {
@@ -62,7 +65,7 @@ export async function startLoopCluster(setup: Setup = {}) {
       const due = countValues((perMinute * (performance.now() - began)) / 60_000) - sent;
       const writes = runInParallel(Math.min(due, 20), 4, async () => {
         sent += 1;
-        await put(`configmaps/default/${isLive ? sent : 'loop'}`, valueBytes).catch(note);
+        await put(`configmaps/default/${isLive ? randomUUID() : 'loop'}`, valueBytes).catch(note);
       });
       await Promise.all([writes, put(`leases/default/${tick % 10}`, 10).catch(note), sleep(100)]);
     }
