@@ -123,13 +123,11 @@ describe('a write loop', { concurrency: 2 }, () => {
     await etcd.write({ perMinute: 20, until: () => countRuns() > 0 });
     const before = job.lines.length;
     await etcd.write({ perMinute: 30, isLive: true, until: (inUse) => inUse > 75 });
-    await etcd.write({ perMinute: 10, isLive: true, until: (inUse) => inUse > 82 });
-    await job.waitForLine(
-      (line) =>
-        job.lines.indexOf(line) >= before &&
-        (hasMessage('starting a run')(line) || isNearlyFullWarning(line)),
-      60_000,
-    );
+    // While a run would still free something, the ordinary pause applies, so the flood has to go on.
+    const hasActed = () =>
+      job.lines.slice(before).some((line) => hasMessage('starting a run')(line) || isNearlyFullWarning(line));
+    await etcd.write({ perMinute: 10, isLive: true, until: (inUse) => hasActed() || inUse > 96 });
+    assert.ok(hasActed(), JSON.stringify(job.lines.slice(before)));
   });
 
   test('status shows NOSPACE that began during the backup of a rescue', async () => {
