@@ -121,6 +121,7 @@ interface Writes {
   /** Whether kube-apiserver removes the history of five minutes. */
   isSteady?: boolean;
   start?: number;
+  startFile?: number;
   everySeconds?: number;
   backupSeconds?: number;
 }
@@ -131,13 +132,14 @@ function listLateRescues({
   until = Infinity,
   isSteady,
   start = 81,
+  startFile = start,
   everySeconds = 15,
   backupSeconds = 1,
 }: Writes) {
   const backupSpeed = fakeCheck(0).probe.quotaBytes / backupSeconds / 1000;
   const everyMs = everySeconds * 1000;
   const rescues: number[] = [];
-  let [state, from, since, file] = [createState('loop'), start, 0, start];
+  let [state, from, since, file] = [createState('loop'), start, 0, startFile];
   for (
     let now = 0;
     now < 24 * HOUR;
@@ -150,7 +152,7 @@ function listLateRescues({
     file = Math.max(file, inUse + 2); // etcd always has some free pages
     const check = fakeCheck(file / 100, { at: now, inUse: inUse / 100, backupSpeed });
     const isLate = isAboutToFill(state, check.probe, everyMs);
-    state = recordCheck(state, { ...check, ...(isLate && COMPACTION) }, HOUR, now);
+    state = recordCheck(state, { ...check, ...(isLate && { ...COMPACTION, isAfterLoop: true }) }, HOUR, now);
     if (!isLate) continue;
     rescues.push(Math.round(inUse));
     file = Math.max(file, inUse + 2 + perMinute / 4); // the writes during the run
@@ -168,6 +170,8 @@ const LATE_RESCUES: Record<string, [Writes, sizes: number[]]> = {
   'the same with a slow backup': [{ perMinute: 11, backupSeconds: 20 }, [85]],
   'a slow loop': [{ perMinute: 2 }, [97]],
   'a loop that stops at 88 %': [{ perMinute: 11, until: 88 }, []],
+  'a burst that fits into the free pages': [{ perMinute: 20, start: 72, until: 84, startFile: 87 }, []],
+  'a loop that outgrows them': [{ perMinute: 11, start: 50, startFile: 87 }, [90]],
   'a steady file at 93 %': [{ perMinute: 0.8, start: 87, isSteady: true }, []],
   'the same with a very slow store': [{ perMinute: 0.8, start: 87, isSteady: true, backupSeconds: 600 }, []],
 };

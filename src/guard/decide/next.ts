@@ -2,7 +2,7 @@ import type { Config } from '../../config/config.ts';
 import { EXIT } from '../../errors.ts';
 import { MINUTE_MS } from '../../util/async.ts';
 import type { ProbeFacts } from '../result.ts';
-import { getFullAt, measurePace, type Sizes, USUAL_BACKUP_SPEED } from './pace.ts';
+import { getFullAt, growsFile, measurePace, type Sizes, USUAL_BACKUP_SPEED } from './pace.ts';
 import { hasPassedDefragUsage, toLevel, URGENT_USAGE } from './rescue.ts';
 import { type GuardState, HANDOVER_MS, hasBackup } from './state.ts';
 import { addGrowth } from './steady.ts';
@@ -72,10 +72,18 @@ export function computeLead(
   return Math.min(MAX_LEAD_MS, 2 * probeMs + Math.max(probeMs, (2 * quotaBytes) / backupSpeed));
 }
 
-/** Whether this probe is so close to the quota that a write loop has to be stopped now. */
-export const isAboutToFill = (state: GuardState, probe: ProbeFacts, everyMs: number): boolean =>
-  getFullAt(measurePace(state.probe, probe)) <= probe.at + computeLead(state, probe, everyMs) &&
-  mayRunUrgently(state, probe.at);
+/**
+ * Whether this probe is so close to the quota that a write loop has to be stopped now. Ordinary bursts fit into the free pages
+ * that earlier ones have left, so the file has to grow, unless a loop has left those pages.
+ */
+export function isAboutToFill(state: GuardState, probe: ProbeFacts, everyMs: number): boolean {
+  const pace = measurePace(state.probe, probe);
+  return (
+    (growsFile(pace) || probe.at - state.loopSeenAt < DEFAULT_PAUSE_MS) &&
+    getFullAt(pace) <= probe.at + computeLead(state, probe, everyMs) &&
+    mayRunUrgently(state, probe.at)
+  );
+}
 
 /**
  * How long an assessment may take, because nothing probes meanwhile. It ends when a write loop would have to be stopped. Once

@@ -34,5 +34,7 @@ export function measurePace(before: Sizes | undefined, { at, usage = 0, inUse }:
 /** When the quota is reached at this pace; `Infinity` if nothing shows that it will be. */
 export const getFullAt = (pace: Pace): number => (pace.kind === 'filling' ? pace.fullAt : Infinity);
 
+export const growsFile = (pace: Pace): boolean => pace.kind === 'filling' && pace.isFileGrowing;
+
 /** In bytes per millisecond, if no backup shows the speed: 100 MiB a second. */
 export const USUAL_BACKUP_SPEED = 104_858;

@@ -25,6 +25,8 @@ export type GuardState = Readonly<{
   outage?: ProbeFacts | undefined;
   /** The last assessment, which a run includes. `lowestUsage` is the lowest since then. */
   assessment: { at: number; lowestUsage: number; reassessUsage: number; isAfterLoop: boolean };
+  /** When a check has last stopped a write loop, or found that another one recently has. */
+  loopSeenAt: number;
   /** The last run. `lowestUsage` is the lowest since then, or since the first probe. */
   run: { at: number; lowestUsage: number; exitCode: number };
   /** The pause after runs that failed, or had to be repeated at once. */
@@ -49,6 +51,7 @@ export const createState = (
   isStillFull: false,
   isWatching: false,
   assessment: { at: -Infinity, lowestUsage: 0, reassessUsage: 0, isAfterLoop: false },
+  loopSeenAt: -Infinity,
   run: { at: -Infinity, lowestUsage: Infinity, exitCode: EXIT.ok },
   backoff: { until: 0, uselessRuns: 0, hasJustRun: false, hadBackup: true },
 });
@@ -94,6 +97,7 @@ export function recordCheck(
     assessment: isAssessed
       ? { at: assessedAt, lowestUsage: usage, reassessUsage, isAfterLoop }
       : { ...assessment, lowestUsage: Math.min(usage, assessment.lowestUsage) },
+    loopSeenAt: isAfterLoop ? now : state.loopSeenAt,
     run: isRun(result)
       ? { at: now, lowestUsage: usage, exitCode: result.exitCode }
       : {

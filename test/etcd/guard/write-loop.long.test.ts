@@ -39,6 +39,16 @@ describe('a write loop', { concurrency: 2 }, () => {
     assert.deepEqual([refused, reports.map(({ exitCode }) => exitCode)], [0, [0, 0]]);
   });
 
+  test('the next check stops it too, before it has used up the free pages', async () => {
+    await using etcd = await startLoopCluster({ file: 88 });
+    const watchOnce = () => etcd.watch({ perMinute: 25, until: (_, runs) => runs > 0 });
+    await watchOnce();
+    const { file } = await etcd.readSizes();
+    const { refused, reports } = await watchOnce();
+    assert.partialDeepStrictEqual([refused, reports], [0, [{ compaction: { windowFrom: 'write-loop' } }]]);
+    assert.ok((await etcd.readSizes()).file < file + 1);
+  });
+
   test('it is stopped although an assessment hangs', async () => {
     await using etcd = await startLoopCluster({ file: 72 });
     await using s3 = await startS3();
@@ -86,6 +96,16 @@ describe('a write loop', { concurrency: 2 }, () => {
       { QUOTA_BYTES: String(20 * MIB) },
     );
     assert.deepEqual(reports, []);
+  });
+
+  test('updates that fit into the free pages keep their window', async () => {
+    await using etcd = await startLoopCluster({ size: 3, live: 62, file: 88 });
+    await compactLikeApiServer(etcd.cluster);
+    const { reports } = await etcd.watch(
+      { perMinute: 25, until: (inUse, runs) => inUse > 84 || runs > 0 },
+      { DEFRAG_ENABLED: 'false' },
+    );
+    assert.doesNotMatch(JSON.stringify(reports), /"windowFrom":"write-loop/);
   });
 
   test('if its backup fails, nothing is compacted', async () => {
