@@ -56,6 +56,8 @@ annotations:
     - kind: fixed
       description: "`restore --join` could discard the only good data, if the other members had started empty after a restore with `etcdutl`."
     - kind: fixed
+      description: Stopping an outvoted member could raise a false data loss alarm.
+    - kind: fixed
       description: "`rclone serve s3` was refused as a store."
     - kind: fixed
       description: A single member that does not listen on loopback was not found.
