@@ -215,7 +215,7 @@ async function actNearQuota(
     return QUIET;
   }
   if (kind === 'pause') {
-    logFinding('info', 'no second run so soon', reason);
+    logFinding('info', found.withheldFor ? 'a run has to wait' : 'no second run so soon', reason);
     // Without growth, the message of the last rescue has said it all. A write loop grows the file during that rescue.
     const hasGrown = !isAfterLoop && fullest.usage >= (seen.grownUsage ?? Infinity);
     return {

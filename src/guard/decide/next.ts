@@ -50,12 +50,14 @@ export function mayAssess(state: GuardState, usage: number, config: Config, now:
   return now - at >= Math.min(config.guard.minPauseMs, DEFAULT_PAUSE_MS) / ASSESSMENTS_PER_PAUSE;
 }
 
+const followsLoop = ({ loopSeenAt }: GuardState, { at }: Sizes): boolean =>
+  at - loopSeenAt < DEFAULT_PAUSE_MS;
+
 /** After a write loop the file keeps its size, so only the size in use shows that etcd is filling up again. */
-export const hasRefilled = (
-  { assessment, probe }: GuardState,
-  { inUse }: Sizes,
-  { guard }: Config,
-): boolean => assessment.isAfterLoop && (probe?.inUse ?? 0) < guard.quotaUsage && inUse >= guard.quotaUsage;
+export const hasRefilled = (state: GuardState, probe: Sizes, { guard }: Config): boolean =>
+  followsLoop(state, probe) &&
+  (state.probe?.inUse ?? 0) < guard.quotaUsage &&
+  probe.inUse >= guard.quotaUsage;
 
 /** At NOSPACE, or just before it. Only a run without a backup delays the next one there. */
 export const mayRunUrgently = ({ backoff, run }: GuardState, now: number): boolean =>
@@ -79,7 +81,7 @@ export function computeLead(
 export function isAboutToFill(state: GuardState, probe: ProbeFacts, everyMs: number): boolean {
   const pace = measurePace(state.probe, probe);
   return (
-    (growsFile(pace) || probe.at - state.loopSeenAt < DEFAULT_PAUSE_MS) &&
+    (growsFile(pace) || followsLoop(state, probe)) &&
     getFullAt(pace) <= probe.at + computeLead(state, probe, everyMs) &&
     mayRunUrgently(state, probe.at)
   );

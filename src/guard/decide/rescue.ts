@@ -100,7 +100,7 @@ export interface RescueDecision {
   /** `compact`: a run without a defragmentation. */
   kind: 'run' | 'compact' | 'pause' | 'warn';
   reason: string;
-  /** Why a run only compacts. */
+  /** Why a defragmentation waits. */
   withheldFor?: Config['defrag']['withheldFor'];
   /** The remedy, if it does not depend on what fills the database. */
   nextStep?: string;
@@ -188,7 +188,8 @@ export function decideDuringLoop(
   if (estimate.includesHistory && compactable < defrag.minReclaimBytes)
     return {
       kind: 'warn',
-      reason: 'a write loop reuses the free pages, and its history stays until etcd is about to be full',
+      withheldFor: 'write-loop',
+      reason: 'fast updates are reusing the free pages, so a defragmentation waits until they slow down',
     };
   const reason = `${formatQuotaUsage(fullest)}, and a write loop is filling it. The run only compacts`;
   return { kind: 'compact', withheldFor: 'write-loop', reason };

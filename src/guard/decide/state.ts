@@ -24,7 +24,7 @@ export type GuardState = Readonly<{
   /** The last probe at which NOSPACE kept Kubernetes from starting Jobs. */
   outage?: ProbeFacts | undefined;
   /** The last assessment, which a run includes. `lowestUsage` is the lowest since then. */
-  assessment: { at: number; lowestUsage: number; reassessUsage: number; isAfterLoop: boolean };
+  assessment: { at: number; lowestUsage: number; reassessUsage: number };
   /** When a check has last stopped a write loop, or found that another one recently has. */
   loopSeenAt: number;
   /** The last run. `lowestUsage` is the lowest since then, or since the first probe. */
@@ -50,7 +50,7 @@ export const createState = (
   pace: { kind: 'unknown' },
   isStillFull: false,
   isWatching: false,
-  assessment: { at: -Infinity, lowestUsage: 0, reassessUsage: 0, isAfterLoop: false },
+  assessment: { at: -Infinity, lowestUsage: 0, reassessUsage: 0 },
   loopSeenAt: -Infinity,
   run: { at: -Infinity, lowestUsage: Infinity, exitCode: EXIT.ok },
   backoff: { until: 0, uselessRuns: 0, hasJustRun: false, hadBackup: true },
@@ -71,13 +71,7 @@ export function recordCheck(
   now: number,
 ): GuardState {
   const { assessment, run } = state;
-  const {
-    kind,
-    probe,
-    reassessUsage = Infinity,
-    isAfterLoop = false,
-    backupSpeed = state.backupSpeed,
-  } = result;
+  const { kind, probe, reassessUsage = Infinity, backupSpeed = state.backupSpeed } = result;
   const { usage = Infinity } = probe;
   const pace = measurePace(state.probe, probe);
   // Another run may yet end the NOSPACE that ours has left.
@@ -95,9 +89,9 @@ export function recordCheck(
     isWatching: state.isWatching || probe.isNearlyFull || getFullAt(pace) < state.dueAt + HANDOVER_MS,
     outage: probe.isAtNoSpace && probe.blocksJobs ? probe : state.outage,
     assessment: isAssessed
-      ? { at: assessedAt, lowestUsage: usage, reassessUsage, isAfterLoop }
+      ? { at: assessedAt, lowestUsage: usage, reassessUsage }
       : { ...assessment, lowestUsage: Math.min(usage, assessment.lowestUsage) },
-    loopSeenAt: isAfterLoop ? now : state.loopSeenAt,
+    loopSeenAt: result.isAfterLoop ? now : state.loopSeenAt,
     run: isRun(result)
       ? { at: now, lowestUsage: usage, exitCode: result.exitCode }
       : {

@@ -118,6 +118,9 @@ export async function examineMember(examination: Examination): Promise<RescueDec
       : `${past?.usage ? `${past.name} and ` : ''}a sample of the keys`,
   });
   if (decision.kind !== 'warn') return decision;
+  // An ordinary burst looks like a write loop, so that is worth a warning only once it takes more room.
+  if (decision.withheldFor === 'write-loop' && hasRoom && fullest.usage < (grownUsage ?? 0))
+    return { ...decision, kind: 'pause' };
 
   const top = census && (await findTopResource(census, space, sample, past));
   const paces = (await examination.readPaces?.()) ?? [];

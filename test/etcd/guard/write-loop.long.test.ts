@@ -108,6 +108,15 @@ describe('a write loop', { concurrency: 2 }, () => {
     assert.doesNotMatch(JSON.stringify(reports), /"windowFrom":"write-loop/);
   });
 
+  test('a burst in a file that is mostly free raises no alarm, and the next check defragments', async () => {
+    await using etcd = await startLoopCluster({ size: 3, live: 37, file: 88 });
+    await compactLikeApiServer(etcd.cluster);
+    const { lines } = await etcd.watch({ perMinute: 25, until: (inUse) => inUse > 52 });
+    assert.deepEqual([lines.filter(isNearlyFullWarning), etcd.hook.take()], [[], []]);
+    await etcd.watch({ perMinute: 0, until: (_, runs) => runs > 0 });
+    assert.ok((await etcd.readSizes()).file < 60);
+  });
+
   test('if its backup fails, nothing is compacted', async () => {
     await using etcd = await startLoopCluster();
     const { reports } = await etcd.watch(
