@@ -2,15 +2,18 @@ import type { KeepPolicy } from '../config/config.ts';
 
 // Compares the size of a store with the retention rules. Nothing here reads the store.
 
-/** Estimates how many backups the rules keep in the end. It assumes a backup a day, or one an hour if there is an hourly rule. */
-export function estimateKept({ last, hourly, daily, weekly, monthly }: KeepPolicy): number {
+/**
+ * Estimates how many backups the rules keep in the end. It assumes a backup a day, or one an hour if there is an hourly rule.
+ * @param gapDays the time between two backups, if that is longer
+ */
+export function estimateKept({ last, hourly, daily, weekly, monthly }: KeepPolicy, gapDays = 0): number {
   const rules = [
     { count: last, hours: hourly > 0 ? 1 : 24 },
     { count: hourly, hours: 1 },
     { count: daily, hours: 24 },
     { count: weekly, hours: 7 * 24 },
     { count: monthly, hours: 30 * 24 },
-  ];
+  ].map(({ count, hours }) => ({ count, hours: Math.max(hours, 24 * gapDays) }));
 
   let kept = 0;
   let coveredHours = 0;

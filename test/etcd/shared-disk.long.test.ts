@@ -60,6 +60,16 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
       assert.match(node.reports.map(({ limitedBySpace }) => (limitedBySpace ? 1 : 0)).join(''), states);
     });
 
+  test('on a node that has every third run, the limit ends after one tight night', async (t) => {
+    await using node = await createNode(t);
+    for (let count = 0; count < 12; count += 1) {
+      if (count >= 8) await node.leave(0.15, count === 8 ? 0.5 : 9.5 - (await node.list()).length);
+      node.wait(72);
+      await node.run();
+    }
+    assert.match(node.reports.map(({ limitedBySpace }) => (limitedBySpace ? 1 : 0)).join(''), /^0+10+$/);
+  });
+
   test('one large backup is no limit while the next one fits', async (t) => {
     await using node = await createNode(t);
     await node.leave(0.15, 14);

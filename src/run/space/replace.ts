@@ -4,6 +4,7 @@ import type { Manifest } from '../../backup/manifest.ts';
 import { findOutdated } from '../../backup/prune.ts';
 import { sortByFinestRule } from '../../backup/retention.ts';
 import type { KeepPolicy } from '../../config/config.ts';
+import { DAY_MS } from '../../util/async.ts';
 import { type Run, toRepository } from '../context.ts';
 import { previewRetention } from '../preview.ts';
 import { countAmple, countFittingBackups, measureIfTight, sumSizes } from './measure.ts';
@@ -56,8 +57,13 @@ export async function predictLimit(run: Run, own: Manifest, losses: LossDecision
   const { remove } = await previewRetention(store, { config, cluster, keep, lost: Promise.resolve(losses) });
   const free = space.free + sumSizes(remove);
   if (free - own.stored.size < space.soft.bytes) return true;
-  if (!space.backups[0]?.isStoreShort) return false;
+  const [previous] = space.backups;
+  if (!previous?.isStoreShort) return false;
+  // A node's disk gets only some of the runs, and the rules then keep fewer backups.
+  const gapDays = Math.round((Date.parse(own.startedAt) - Date.parse(previous.startedAt)) / DAY_MS);
   const staying = space.backups.filter(({ name }) => !remove.some((entry) => entry.name === name));
   const backups = own.hold === undefined ? [own, ...staying] : staying;
-  return countFittingBackups({ ...space, free, next: own.stored.size, backups }) < estimateKept(keep);
+  return (
+    countFittingBackups({ ...space, free, next: own.stored.size, backups }) < estimateKept(keep, gapDays)
+  );
 }
