@@ -1,7 +1,7 @@
 import { parseNodeRecord, type NodeRecord } from '../../backup/loss/formats.ts';
 import { isOlder } from '../../backup/loss/knowledge.ts';
 import type { CommandContext } from '../../cli/output.ts';
-import type { Failure } from '../../errors.ts';
+import { type Failure, isFailure } from '../../errors.ts';
 import {
   explainNewerBackup,
   explainUndecided,
@@ -10,7 +10,7 @@ import {
 } from '../../repository/other-nodes.ts';
 import { NODES_PREFIX } from '../../util/etcd-keys.ts';
 import type { RestoreArguments } from '../arguments.ts';
-import { type ListedBackup, type RestorableBackup, tryListBackups } from '../backups.ts';
+import { type ListedBackup, listRestorableBackups, type RestorableBackup } from '../backups.ts';
 import { tryWithClient } from '../cluster/client.ts';
 import { READ_TIMEOUT_MS } from '../cluster/records.ts';
 import { describeLosses, type Diagnosis } from '../plan/diagnosis.ts';
@@ -62,7 +62,7 @@ export async function doubtNewest(
   return explainNewerBackup({ newest, records, node: context.env.NODE_NAME, hasPeers, now: new Date() });
 }
 
-/** @throws Failure `refused` if another node may have a newer backup than `latest` */
+/** @throws Failure `refused` if another node may have a newer backup than `latest`; `configuration` */
 export async function refuseOlderBackup(
   target: Target,
   diagnosis: Diagnosis,
@@ -70,7 +70,14 @@ export async function refuseOlderBackup(
   context: CommandContext,
 ): Promise<void> {
   if (!isNodeDisk(target.node.root, context)) return;
-  const backups = await tryListBackups({ ...context, note: () => undefined }, diagnosis.own.data?.clusterId);
+  const quiet = { ...context, note: () => undefined };
+  const backups = await listRestorableBackups(quiet, diagnosis.own.data?.clusterId).catch(
+    (error: unknown) => {
+      // A wrong setting hides backups that may be the newest, as after a restore that has changed the cluster's ID.
+      if (!isFailure(error, 'backup')) throw error;
+      return [];
+    },
+  );
   const doubt = await doubtNewest(target, diagnosis, backups[0], context);
   if (doubt === undefined) return;
   context.print(describeLosses(backups, new Date()));

@@ -126,6 +126,14 @@ describe('with backups on node disks', { concurrency: 1 }, () => {
     assert.equal(await readKey(node), 'old');
   });
 
+  test('a node with backups of two clusters is not sent to a node with an older backup', async () => {
+    await using cluster = await startFakeCluster(3);
+    await backUp(cluster.node(1), { NODE_NAME: cluster.node(1).name, CLUSTER_NAME: 'replaced' });
+    await backUp(cluster.node(0), { NODE_NAME: cluster.node(0).name, CLUSTER_NAME: 'replaced' });
+    await runOn(cluster.node(0));
+    await failOn(cluster.node(0), 2, 'cluster-ambiguous', 'latest', '--replace-healthy', '--yes');
+  });
+
   test("etcd's records name the node with the newer backup, unless data was lost before it", async () => {
     await using cluster = await startFakeCluster(3);
     const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
