@@ -77,12 +77,14 @@ export function explainNewerBackup({ newest, records, node, hasPeers, now }: Nod
     )
     .filter(({ startedAt }) => !isAhead({ at: new Date(startedAt) }, now.getTime()))
     .toSorted((a, b) => compareNames(b.name, a.name));
-  const newer = current.find((one) => one.name !== own?.name && isElsewhere(one.node));
+  const isRenamed = ({ cluster }: BackupFacts): boolean =>
+    own !== undefined && cluster.name !== own.cluster.name;
+  const newer = current.find((one) => one.name !== own?.name && (isElsewhere(one.node) || isRenamed(one)));
   if (newer !== undefined) {
     const found = `the node ${newer.node} has a newer backup, ${newer.name}, taken ${formatWhen(newer.startedAt, now)}`;
     const earlier = open.find(({ backup }) => isOlder(backup, newer.name));
     return earlier === undefined
-      ? `${found}. Run the restore there`
+      ? `${found}. Run the restore there${isRenamed(newer) ? `, with --cluster ${newer.cluster.name}` : ''}`
       : `${found}, but data loss is suspected before it. To get that data back, restore ${earlier.backup}` +
           (earlier.node ? ` on the node ${earlier.node}` : '');
   }

@@ -1,13 +1,14 @@
 import { parseNodeRecord, type NodeRecord } from '../../backup/loss/formats.ts';
 import { isOlder } from '../../backup/loss/knowledge.ts';
 import type { CommandContext } from '../../cli/output.ts';
-import { type Failure, isFailure } from '../../errors.ts';
+import type { Failure } from '../../errors.ts';
 import {
   explainNewerBackup,
   explainUndecided,
   isNodeDisk,
   listOddMembers,
 } from '../../repository/other-nodes.ts';
+import { isStoreError } from '../../storage/store.ts';
 import { NODES_PREFIX } from '../../util/etcd-keys.ts';
 import type { RestoreArguments } from '../arguments.ts';
 import { type ListedBackup, listRestorableBackups, type RestorableBackup } from '../backups.ts';
@@ -27,7 +28,9 @@ async function readRecords(
   own?: ListedBackup,
 ): Promise<NodeRecord[]> {
   const urls = [...target.member.clientUrls, ...clusters.flatMap(listClientUrls)];
-  const prefix = NODES_PREFIX + (own ? `${own.facts.cluster.name}/` : '');
+  // Without CLUSTER_NAME, the name is the cluster's ID, which a restore changes.
+  const name = own?.facts.cluster.name;
+  const prefix = NODES_PREFIX + (name === own?.clusterId ? '' : `${name}/`);
   const values = await tryWithClient(target, urls, (client) => client.list(prefix), READ_TIMEOUT_MS);
   return (values ?? []).flatMap((value) => parseNodeRecord(value) ?? []);
 }
@@ -62,7 +65,7 @@ export async function doubtNewest(
   return explainNewerBackup({ newest, records, node: context.env.NODE_NAME, hasPeers, now: new Date() });
 }
 
-/** @throws Failure `refused` if another node may have a newer backup than `latest`; `configuration` */
+/** @throws Failure `refused` if another node may have a newer backup than `latest`; like `listRestorableBackups` */
 export async function refuseOlderBackup(
   target: Target,
   diagnosis: Diagnosis,
@@ -73,8 +76,8 @@ export async function refuseOlderBackup(
   const quiet = { ...context, note: () => undefined };
   const backups = await listRestorableBackups(quiet, diagnosis.own.data?.clusterId).catch(
     (error: unknown) => {
-      // A wrong setting hides backups that may be the newest, as after a restore that has changed the cluster's ID.
-      if (!isFailure(error, 'backup')) throw error;
+      // A node that had no run has no directory. Any other failure hides backups that may be the newest.
+      if (!isStoreError(error, 'no-store')) throw error;
       return [];
     },
   );

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { cp, truncate } from 'node:fs/promises';
+import { cp, readdir, rename, symlink, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { ageBackup } from '../../support/backups/age-backup.ts';
@@ -22,6 +22,7 @@ const { KEY, backUp, buildNodeEnv, failOn, readKey, restoreOn, restorePaused, st
 const LIST_PROMPT = /to stop( \[\d+\])?:/;
 const getStore = ({ root }: FakeNode) => join(root, 'var/backups/etcd-upkeep');
 const runOn = (node: FakeNode) => backUp(node, { NODE_NAME: node.name });
+const runUnnamed = (node: FakeNode) => backUp(node, { NODE_NAME: node.name, CLUSTER_NAME: '' });
 
 async function putKeys(node: FakeNode, count: number): Promise<void> {
   for (let index = 0; index < count; index += 1)
@@ -126,12 +127,50 @@ describe('with backups on node disks', { concurrency: 1 }, () => {
     assert.equal(await readKey(node), 'old');
   });
 
-  test('a node with backups of two clusters is not sent to a node with an older backup', async () => {
+  test("after a restore has changed the directory's name, the advice on every node leads to the newest backup", async () => {
     await using cluster = await startFakeCluster(3);
-    await backUp(cluster.node(1), { NODE_NAME: cluster.node(1).name, CLUSTER_NAME: 'replaced' });
-    await backUp(cluster.node(0), { NODE_NAME: cluster.node(0).name, CLUSTER_NAME: 'replaced' });
-    await runOn(cluster.node(0));
-    await failOn(cluster.node(0), 2, 'cluster-ambiguous', 'latest', '--replace-healthy', '--yes');
+    const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+    const replaceFirst = (...args: string[]) =>
+      Promise.all([
+        restoreOn(first, ...args, ...operator.FORCE, '--start'),
+        ...[second, third].map((node) => restoreOn(node, '--join', ...operator.FORCE)),
+      ]);
+    await first.etcdctl('put', KEY, 'old');
+    await runUnnamed(second);
+    await runUnnamed(first);
+    const [replaced = ''] = await readdir(getStore(first));
+    await replaceFirst('latest');
+    await operator.assertOneCluster(cluster.nodes, 'old');
+    await runUnnamed(third);
+    await first.etcdctl('put', KEY, 'last night');
+    const newest = await runUnnamed(first);
+    await first.etcdctl('put', KEY, 'now');
+
+    await failOn(first, 2, 'cluster-ambiguous', 'latest', ...operator.FORCE);
+    const refusals = [
+      await failOn(first, 5, 'restore-newer-data', 'latest', '--cluster', replaced, ...operator.FORCE),
+      await failOn(second, 5, 'restore-newer-data', 'latest', ...operator.FORCE),
+    ];
+    const advice = /--cluster \w+/.exec(refusals.join())?.[0] ?? assert.fail(refusals.join());
+    for (const refusal of refusals) assertMentions(refusal, first.name, newest, advice);
+    assertMentions(
+      await failOn(third, 5, 'restore-newer-data', 'latest', ...operator.FORCE),
+      first.name,
+      newest,
+    );
+    await replaceFirst('latest', ...advice.split(' '));
+    await operator.assertOneCluster(cluster.nodes, 'last night');
+  });
+
+  test('a node whose store cannot be read is not sent to a node with an older backup', async () => {
+    await using cluster = await startFakeCluster(3);
+    const node = cluster.node(0);
+    await runOn(cluster.node(1));
+    await runOn(node);
+    const directory = join(getStore(node), 'prod');
+    await rename(directory, join(node.root, 'moved'));
+    await symlink(join(node.root, 'moved'), directory);
+    await failOn(node, 4, 'store-not-found', 'latest', '--cluster', 'prod', ...operator.FORCE);
   });
 
   test("etcd's records name the node with the newer backup, unless data was lost before it", async () => {

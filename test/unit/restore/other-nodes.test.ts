@@ -13,6 +13,7 @@ function takeAt(hoursAgo: number, node: string, fields: Partial<BackupFacts> = {
     name: `${startedAt.replaceAll(/[-:]|\.\d+/g, '')}-1.db`,
     startedAt,
     node,
+    cluster: { name: 'prod', id: '1' },
     revision: 100,
     ...fields,
   });
