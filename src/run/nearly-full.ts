@@ -11,6 +11,7 @@ import {
   formatQuotaUsage,
   formatUsageCommand,
   getWarningUsage,
+  NEARLY_FULL_USAGE,
   TARGET_USAGE,
 } from './plan/quota.ts';
 import type { Report } from './report.ts';
@@ -52,11 +53,13 @@ export function warnIfStillFull(config: Config, { recorder }: RunContext): void 
       `${WITHHELD[config.defrag.withheldFor]}: ${formatQuotaUsage(fullest)}`,
       `See which keys are written most with ${formatUsageCommand(config)}, and slow down their clients. If this load is normal, ${adviseOnQuota(config)}`,
     );
-  // Only the guard's runs defragment from its lower threshold.
-  if (isByGuard && fullest.usage < config.defrag.quotaUsage && config.defrag.rescueUsage === undefined)
-    return warn(stillFull, 'The guard frees what it can. If this size is normal, raise GUARD_QUOTA_USAGE');
+  const seeUsage = `See what uses the space with ${formatUsageCommand(config)}`;
+  // A lowered threshold is no reason to delete anything, and only the guard's runs defragment from its own.
+  const hasRoom = fullest.usage < Math.max(NEARLY_FULL_USAGE, config.defrag.quotaUsage);
+  if (isByGuard && hasRoom && config.defrag.rescueUsage === undefined)
+    return warn(stillFull, `${seeUsage}. If this size is normal, raise GUARD_QUOTA_USAGE`);
   const onLiveData = [
-    `See what uses the space with ${formatUsageCommand(config)}`,
+    seeUsage,
     ...listSettingAdvice(cluster, config),
     `If it is history, ${adviseOnOldValues(cluster)}`,
     `If it is live data, delete objects, or ${adviseOnQuota(config)}`,

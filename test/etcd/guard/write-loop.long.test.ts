@@ -201,13 +201,14 @@ test('the guard, a run, status and check agree on whether etcd is nearly full', 
   }
 });
 
-test('below DEFRAG_QUOTA_USAGE, a run advises no deletion, but the threshold that ends its warning', async () => {
-  await using etcd = await startLoopCluster({ file: 56 });
-  const listWarnings = async (GUARD_QUOTA_USAGE: string) =>
-    getReport(await runJob({ ...etcd.env, GUARD_QUOTA_USAGE })).warnings.join();
-  assert.doesNotMatch(await listWarnings('0.5'), /^$|delete/);
-  assert.equal(await listWarnings('0.7'), '');
-});
+for (const variable of ['GUARD_QUOTA_USAGE', 'DEFRAG_QUOTA_USAGE'])
+  test(`with a low ${variable}, a run advises no deletion, but the threshold that ends its warning`, async () => {
+    await using etcd = await startLoopCluster({ file: 56 });
+    const listWarnings = async (env = {}) =>
+      getReport(await runJob({ ...etcd.env, [variable]: '0.5', ...env })).warnings.join();
+    assert.doesNotMatch(await listWarnings(), /^$|delete/);
+    assert.equal(await listWarnings({ GUARD_QUOTA_USAGE: '0.7' }), '');
+  });
 
 test('without kube-apiserver, the advice of a run ends the warning about kept history', async () => {
   await using etcd = await startLoopCluster({ live: 5, file: 92 });
