@@ -10,6 +10,7 @@ import type { Report } from '../run/report.ts';
 import { toResourcePath } from '../util/etcd-keys.ts';
 import { formatDuration } from '../util/format.ts';
 import {
+  canStopLoopLater,
   computeLead,
   findAssessmentLimit,
   findGrownUsage,
@@ -190,12 +191,10 @@ async function actNearQuota(
     fullest,
     grownUsage: findGrownUsage(state, fullest.usage),
     probes: [state.probe ?? facts, facts],
-    // So close to the quota, this check has just found that the writes are no loop.
     canStopLoop:
-      state.mode !== 'once' &&
       config.compaction.enabled &&
       allowsShortening(config) &&
-      !isAboutToFill(state, facts, options.everyMs),
+      canStopLoopLater(state, facts, options.everyMs),
   };
   const limitMs = seen.canStopLoop ? findAssessmentLimit(state, facts, options.everyMs) : Infinity;
   const limit = AbortSignal.any(limitMs < Infinity ? [AbortSignal.timeout(limitMs)] : []);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import {
+  canStopLoopLater,
   computeTimeLeft,
   findAssessmentLimit,
   findGrownUsage,
@@ -283,4 +284,13 @@ test('after failed runs, a long GUARD_MIN_PAUSE delays the next one only below 9
     listAssessments('loop', failing, () => 0.95),
     [0, 1, 3, 7, 15, 31, 61, 91, 121],
   );
+});
+
+test('after a failed backup, a rescue is not left to the end of a write loop', () => {
+  const answers = [0, 4].map((exitCode) => {
+    const check = fakeCheck(0.88, { ...COMPACTION, exitCode, at: 0 });
+    const state = recordCheck(createState('stay', 600_000), check, HOUR, 0);
+    return canStopLoopLater(state, fakeCheck(0.881, { at: 10_000 }).probe, 15_000);
+  });
+  assert.deepEqual(answers, [true, false]);
 });

@@ -88,6 +88,13 @@ export function isAboutToFill(state: GuardState, probe: ProbeFacts, everyMs: num
 }
 
 /**
+ * Whether a rescue can be left to a later probe that stops the write loop. Not after a failed backup, which delays that. Close to
+ * the quota, this check has just found that the writes are no loop.
+ */
+export const canStopLoopLater = (state: GuardState, probe: ProbeFacts, everyMs: number): boolean =>
+  state.mode !== 'once' && mayRunUrgently(state, probe.at) && !isAboutToFill(state, probe, everyMs);
+
+/**
  * How long an assessment may take, because nothing probes meanwhile. It ends when a write loop would have to be stopped. Once
  * that time has passed, the writes are no loop, and the assessment has no limit.
  */
