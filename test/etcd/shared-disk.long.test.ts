@@ -70,6 +70,17 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     assert.match(node.reports.map(({ limitedBySpace }) => (limitedBySpace ? 1 : 0)).join(''), /^0+10+$/);
   });
 
+  test('a disk that fills up is no limit while it holds all that the rules keep', async (t) => {
+    const rules = { BACKUP_KEEP_LAST: '3', BACKUP_KEEP_DAILY: '3', BACKUP_KEEP_WEEKLY: '0' };
+    await using node = await createNode(t, rules);
+    for (let night = 1; night <= 6; night += 1) {
+      if (night === 4) await node.leave(0.15, 0.4);
+      node.wait(24);
+      assert.ok(!(await node.run()).limitedBySpace, `night ${night}`);
+    }
+    assert.deepEqual([(await node.list()).length, node.chat.take()], [3, []]);
+  });
+
   test('one large backup is no limit while the next one fits', async (t) => {
     await using node = await createNode(t);
     await node.leave(0.15, 14);

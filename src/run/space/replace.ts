@@ -44,7 +44,7 @@ export async function replaceOne(run: Run, own: Manifest, losses: LossDecision |
 /**
  * Whether fewer backups fit on a shared disk than the rules keep, once a backup that is not yet published has been added, and the
  * outdated ones are gone. Its manifest records that as `isStoreShort`, for the report and the next run.
- * The state begins when the next backup would use the reserve. It ends only when the most that the rules keep would fit, because their
+ * The state begins when the store would grow into the reserve. It ends only when the most that the rules keep would fit, because their
  * number varies from night to night. That is an estimate, so it deletes nothing.
  */
 export async function predictLimit(run: Run, own: Manifest, losses: LossDecision | undefined) {
@@ -54,9 +54,14 @@ export async function predictLimit(run: Run, own: Manifest, losses: LossDecision
     ? undefined
     : await measureIfTight({ ...run, pendingBytes: own.stored.size }, countAmple(run));
   if (!space?.soft) return false;
-  const { remove } = await previewRetention(store, { config, cluster, keep, lost: Promise.resolve(losses) });
+  const { remove, hasScheduled } = await previewRetention(store, {
+    config,
+    cluster,
+    keep,
+    lost: Promise.resolve(losses),
+  });
   const free = space.free + sumSizes(remove);
-  if (free - own.stored.size < space.soft.bytes) return true;
+  if (free - (hasScheduled ? 0 : own.stored.size) < space.soft.bytes) return true;
   const [previous] = space.backups;
   if (!previous?.isStoreShort) return false;
   // A node's disk gets only some of the runs, and the rules then keep fewer backups.
