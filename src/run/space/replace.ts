@@ -61,7 +61,8 @@ export async function predictLimit(run: Run, own: Manifest, losses: LossDecision
     lost: Promise.resolve(losses),
   });
   const free = space.free + sumSizes(remove);
-  if (free - (hasScheduled ? 0 : own.stored.size) < space.soft.bytes) return true;
+  const needed = hasScheduled || own.hold !== undefined ? 0 : own.stored.size;
+  if (free - needed < space.soft.bytes) return true;
   const [previous] = space.backups;
   if (!previous?.isStoreShort) return false;
   // A node's disk gets only some of the runs, and the rules then keep fewer backups.
