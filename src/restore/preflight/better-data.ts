@@ -59,10 +59,11 @@ export async function doubtNewest(
 ): Promise<string | undefined> {
   if (newest?.isBeforeLoss && newest.isProposed) return undefined;
   const undecided = newest && explainUndecided(newest.facts);
-  if (undecided || !isNodeDisk(target.node.root, context)) return undecided;
+  if (!isNodeDisk(target.node.root, context)) return undecided;
   const records = await readRecords(target, diagnosis, newest);
   const hasPeers = diagnosis.peers.length > 0;
-  return explainNewerBackup({ newest, records, node: context.env.NODE_NAME, hasPeers, now: new Date() });
+  const view = { newest, records, node: context.env.NODE_NAME, hasPeers, now: new Date() };
+  return explainNewerBackup(view) ?? undecided;
 }
 
 /** @throws Failure `refused` if another node may have a newer backup than `latest`; like `listRestorableBackups` */
