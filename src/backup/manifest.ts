@@ -157,7 +157,7 @@ const FIELDS = object({
   sharesName: FLAG,
   /** BACKUP_OVERDUE_AFTER, for commands that lack the run's settings; missing if it is not set. */
   overdueAfterMs: optional(COUNT),
-  /** Set if the members differed: those that a majority disagreed with. Empty if there was no majority. */
+  /** Set if the members differed: those that a majority disagreed with, in this run or the last. Empty if none did. */
   oddMembers: optional(list(ID, MAX_PROBLEMS)),
   /** What was wrong with the cluster when the backup was taken, in words. */
   problems: list(STRING, MAX_PROBLEMS),

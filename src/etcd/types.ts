@@ -222,8 +222,10 @@ export interface ClusterStatus {
   /** The last restore; undefined if none is recorded, or its key could not be read. */
   lineage?: Lineage | undefined;
   hashes: HashAgreement;
-  /** The members that the last backups are from, newest first. Set only if no majority agrees. */
+  /** The members whose turn is last, the very last first. Set only if no majority agrees. */
   lastSources?: readonly string[];
+  /** The members that an earlier majority has outvoted, if only one other member responds. */
+  lastOutvoted?: readonly string[];
   /** The damage that a snapshot has shown in a member's database, by member ID. */
   damaged?: Readonly<Record<string, string>>;
   /** The recent defragmentations, newest first. */

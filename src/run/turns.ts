@@ -1,6 +1,5 @@
 import { isComplete, readListing } from '../backup/catalog.ts';
 import { toFacts } from '../backup/loss/compare.ts';
-import type { BackupFacts } from '../backup/loss/formats.ts';
 import { getStartTime } from '../backup/loss/knowledge.ts';
 import { readNodeRecords, selectRecords } from '../backup/loss/records.ts';
 import { isAhead, validateBackup } from '../backup/validate.ts';
@@ -8,25 +7,32 @@ import { ignoreStoreFailure } from '../errors.ts';
 import { isMajority } from '../etcd/cluster/majority.ts';
 import { ignoreEtcdError } from '../etcd/errors.ts';
 import { type ClusterStatus, getVoters, isDeferred, lacksMajority } from '../etcd/types.ts';
+import { listOddMembers } from '../repository/other-nodes.ts';
 import { withAbort } from '../util/async.ts';
 import { type Run, toRepository } from './context.ts';
 import { withLimit } from './knowledge.ts';
 
 // If the members differ and no majority agrees, any of them can have the only good data. So runs back them up in turns.
+// A member that an earlier majority has outvoted gets no turn.
 
 /** The backup reports a store that fails. */
 const TIMEOUT_MS = 5000;
 
-/** Tells the plan which members the last backups are from, if no majority agrees. */
+/** Tells the plan what the last runs have done and found, if no majority agrees. */
 export async function takeTurns(run: Run): Promise<void> {
   const isKnown = lacksMajority(run.cluster.hashes);
   if (!run.config.backup.enabled || !(isKnown || mayLackMajority(run.cluster))) return;
-  const backups = await withLimit(TIMEOUT_MS, run.signal, (limit) => listLastBackups(run, limit)).catch(
+  const last = await withLimit(TIMEOUT_MS, run.signal, (limit) => readLastRuns(run, limit)).catch(
     ignoreStoreFailure,
   );
   // A large database is compared during its backup, so only the last run can tell in advance.
-  if (backups && (isKnown || backups[0]?.oddMembers?.length === 0))
-    run.comparison.setLastSources(backups.flatMap(({ memberId }) => memberId ?? []));
+  if (last === undefined || !(isKnown || last.backups[0]?.oddMembers)) return;
+  const { backups, odd } = last;
+  const others = getVoters(run.cluster).filter(({ id, status }) => status && !odd.includes(id));
+  run.comparison.setTurns({
+    lastSources: [...odd, ...backups.flatMap(({ memberId }) => memberId ?? [])],
+    lastOutvoted: others.length === 1 ? odd : [],
+  });
 }
 
 /** Whether the comparison is still to come, and one more member with other data would leave no majority. */
@@ -37,8 +43,8 @@ function mayLackMajority(cluster: ClusterStatus): boolean {
   return isDeferred(hashes) && !isMajority(cluster, compared.slice(1));
 }
 
-/** Lists the store's newest backups, and the newest one of each other node, newest first. */
-async function listLastBackups(run: Run, limit: AbortSignal): Promise<BackupFacts[]> {
+/** Finds the store's newest backups and the newest one of each other node, newest first, and whom their runs have outvoted. */
+async function readLastRuns(run: Run, limit: AbortSignal) {
   const { client, cluster, clusterName, config } = run;
   const store = run.store.withSignal(limit);
   const now = new Date().getTime();
@@ -51,10 +57,13 @@ async function listLastBackups(run: Run, limit: AbortSignal): Promise<BackupFact
     config.backup.node === undefined
       ? undefined
       : await withAbort(readNodeRecords(client), limit).catch(ignoreEtcdError);
-  return [
-    ...stored.flatMap((one) => (one.ok ? toFacts(one.manifest) : [])),
-    ...selectRecords(records ?? new Map(), clusterName, [client.id])
-      .map(({ newest }) => newest)
-      .filter(({ startedAt }) => !isAhead({ at: new Date(startedAt) }, now)),
-  ].toSorted((a, b) => getStartTime(b) - getStartTime(a));
+  const manifests = stored.flatMap((one) => (one.ok ? one.manifest : []));
+  const own = selectRecords(records ?? new Map(), clusterName, [client.id]).filter(
+    ({ newest }) => !isAhead({ at: new Date(newest.startedAt) }, now),
+  );
+  const backups = [...manifests.map(toFacts), ...own.map(({ newest }) => newest)].toSorted(
+    (a, b) => getStartTime(b) - getStartTime(a),
+  );
+  const hasLoss = manifests[0]?.comparison?.losses.some(({ state }) => state === 'open');
+  return { backups, odd: hasLoss ? [] : listOddMembers(backups, own) };
 }

@@ -172,6 +172,39 @@ describe('without a majority, runs take turns', { concurrency: 1 }, () => {
     });
 });
 
+async function startAhead(stack: AsyncDisposableStack, mebibytes = 0) {
+  const cluster = stack.use(await startCluster({ size: 3 }));
+  if (mebibytes > 0) await fill(cluster, { keys: 2 * mebibytes, valueBytes: 2 ** 19, compressible: true });
+  const [odd, good, absent] = [cluster.member(0), cluster.member(1), cluster.member(2)];
+  await applyTwice(odd, () => putKeys(odd, 60));
+  await cluster.moveLeaderTo(good).catch(String); // it may lead already
+  const env = { ...maintain(cluster), ETCDCTL_DIAL_TIMEOUT: '1s' };
+  return { odd, good, absent, run: async () => getReport(await runJob(env)) };
+}
+
+describe('a member that is ahead, while another is down', { concurrency: 1 }, () => {
+  for (const mebibytes of [0, 40])
+    test(`gets no turn after it was outvoted, with ${mebibytes} MiB`, async () => {
+      await using stack = new AsyncDisposableStack();
+      const { odd, good, absent, run } = await startAhead(stack, mebibytes);
+      assert.deepEqual(listAdvised(await run()), [odd.name]);
+      await absent.stop();
+      for (let night = 0; night < 5; night += 1) assert.equal((await run()).backup?.member.name, good.name);
+    });
+
+  test('raises no loss alarm if it has had the last turn, and the others then agree', async () => {
+    await using stack = new AsyncDisposableStack();
+    const { odd, absent, run } = await startAhead(stack);
+    await absent.stop();
+    assert.equal((await run()).backup?.member.name, odd.name);
+    await absent.start();
+    await odd.stop();
+    const report = await run();
+    assertSteps(report, { backup: 'done' });
+    assert.ok(!report.warningCodes.includes('data-loss-suspected'), report.warnings.join());
+  });
+});
+
 // The first member can answer for the lock, with a revision that means something else on the others.
 test('stopping an outvoted member raises no loss alarm', async () => {
   await using cluster = await startCluster({ size: 3 });

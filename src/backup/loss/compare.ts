@@ -57,8 +57,10 @@ export function describeMissingHistory(
   const isSameCluster = areRelated(previous, current);
   // Without a majority, runs take turns among members whose revisions differ.
   const { oddMembers } = previous;
-  const isTurn =
-    current.oddMembers && (oddMembers?.length === 0 || oddMembers?.includes(current.memberId ?? ''));
+  // The turns end with a quorum that agrees, which the lock needs. A cluster that has started empty has applied fewer entries.
+  const isTurn = current.oddMembers
+    ? oddMembers?.length === 0 || oddMembers?.includes(current.memberId ?? '')
+    : oddMembers?.length === 0 && current.lock && current.raftAppliedIndex > previous.raftAppliedIndex;
   if (isSameId && isTurn && previous.memberId !== current.memberId) return undefined;
   if (countKeys(previous) < (isSameCluster ? 1 : MIN_KEYS) || (!isSameCluster && previous.lineage))
     return undefined;

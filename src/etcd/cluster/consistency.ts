@@ -144,8 +144,8 @@ export class Comparison {
     if (!isDeferred(this.#cluster.hashes)) this.#update({ hashes: DEFERRED });
   }
 
-  setLastSources(lastSources: readonly string[]): void {
-    this.#update({ lastSources });
+  setTurns(turns: Pick<ClusterStatus, 'lastSources' | 'lastOutvoted'>): void {
+    this.#update(turns);
   }
 
   add({ id }: Member, digest: MemberDigest): void {

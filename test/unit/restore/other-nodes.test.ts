@@ -88,7 +88,13 @@ test('a member stays outvoted until a run finds no difference', () => {
 
 test('a lower revision is a loss, unless runs take turns among the members of one cluster', () => {
   const usual = { cluster: { name: 'prod', id: 'a' }, keys: 1000, keysWithoutLease: 1000 };
-  const previous = takeAt(26, 'cp-1', { ...usual, revision: 35, memberId: '1', oddMembers: [] });
+  const previous = takeAt(26, 'cp-1', {
+    ...usual,
+    revision: 35,
+    memberId: '1',
+    oddMembers: [],
+    raftAppliedIndex: 40,
+  });
   const isLoss = (fields: Partial<BackupFacts>) =>
     describeMissingHistory(
       previous,
@@ -101,6 +107,15 @@ test('a lower revision is a loss, unless runs take turns among the members of on
     { oddMembers: [], cluster: { name: 'prod', id: 'b' } },
   ];
   assert.deepEqual(others.map(isLoss), [true, true, true]);
+
+  const lock = fake<NonNullable<BackupFacts['lock']>>({});
+  const [later, earlier] = [previous.raftAppliedIndex + 1, previous.raftAppliedIndex - 1];
+  const ends = [
+    { lock, raftAppliedIndex: later },
+    { lock, raftAppliedIndex: earlier },
+    { raftAppliedIndex: later },
+  ];
+  assert.deepEqual(ends.map(isLoss), [false, true, true]);
 
   const turn = takeAt(2, 'cp-1', { ...usual, revision: 8, memberId: '2', oddMembers: [] });
   const followsVote = (odd: string) => describeMissingHistory({ ...previous, oddMembers: [odd] }, turn);

@@ -12,7 +12,13 @@ import { listMemberAlarms, readStatus, readStatusOnce } from '../../../etcd/clie
 import { toIdentity } from '../../../etcd/cluster/discover.ts';
 import { EtcdError, ignoreEtcdError } from '../../../etcd/errors.ts';
 import { openSnapshot, type SnapshotStream } from '../../../etcd/snapshot/snapshot.ts';
-import { type Member, type MemberStatus, describeIdentityMismatch, isOutvoted } from '../../../etcd/types.ts';
+import {
+  type Member,
+  type MemberStatus,
+  describeIdentityMismatch,
+  isOutvoted,
+  lacksMajority,
+} from '../../../etcd/types.ts';
 import { getQuota } from '../../plan/quota.ts';
 import type { PendingFile } from '../../../storage/store.ts';
 import { createProgressReporter } from '../../../util/progress.ts';
@@ -247,7 +253,11 @@ function createManifest(
     ...(isRescue && { rescue: true }),
     ...(config.backup.overdueAfterMs !== undefined && { overdueAfterMs: config.backup.overdueAfterMs }),
     ...(hashes.kind === 'mismatch' && {
-      oddMembers: Object.keys(hashes.byMember).filter((id) => isOutvoted(hashes, id)),
+      oddMembers: Object.keys(hashes.byMember).filter((id) =>
+        lacksMajority(hashes)
+          ? id !== member.id && cluster.lastOutvoted?.includes(id)
+          : isOutvoted(hashes, id),
+      ),
     }),
     problems: listMessages(plan.problems).map(redact),
     createdBy: { name: 'etcd-upkeep', version },
