@@ -262,6 +262,13 @@ describe('a shared disk', { ...WITH_LOOP, concurrency: 1 }, () => {
     assert.equal((await node.list()).length, 5);
   });
 
+  test('a held backup that fits begins no limit', async (t) => {
+    await using node = await createNode(t);
+    await node.passNights(4);
+    await node.leave(0.15, 1.5);
+    assert.equal((await node.run({ BACKUP_HOLD: 'upgrade' })).limitedBySpace, undefined);
+  });
+
   test('at the hard reserve the backup fails, and lower rules end that', async (t) => {
     await using node = await createNode(t);
     await node.passNights(5);
