@@ -29,6 +29,9 @@ async function putKeys(node: FakeNode, count: number): Promise<void> {
     await callGateway(node.clientUrl, {}, 'kv/put', { body: { key: btoa(`/key/${index}`), value: 'AA==' } });
 }
 
+const readTerm = async (node: FakeNode): Promise<number> =>
+  JSON.parse(await node.etcdctl('endpoint', 'status', '--write-out=json'))[0].Status.raftTerm;
+
 const age = (node: FakeNode, name: string) => ageBackup(join(getStore(node), 'prod'), name, 9);
 
 async function damage(node: FakeNode): Promise<void> {
@@ -62,10 +65,17 @@ test('the only member with the data is not told to join an empty majority that h
   }
   for (const node of cluster.nodes) node.resume();
   for (const node of cluster.nodes) await node.untilHealthy();
+  const term = await readTerm(good);
   await stopEtcd(good);
   for (const node of [first, second]) await operator.loseDisk(node);
   for (const node of [first, second]) node.resume();
   await first.untilHealthy();
+  // With a later term, the good member would win the election after --undo, and its log would crash the others.
+  while ((await readTerm(first)) <= term) {
+    for (const node of [first, second]) await node.pause();
+    for (const node of [first, second]) node.resume();
+    await first.untilHealthy();
+  }
   await putKeys(first, 400);
 
   const refusal = await failOn(good, 5, 'restore-newer-data', 'latest', '--yes');
