@@ -20,7 +20,7 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: added
-      description: The guard stops a write loop before etcd refuses writes, also on a single member.
+      description: The guard stops a write loop before etcd refuses writes, also on a single member. The file then keeps its size for `guard.minPause`, so `EtcdQuotaUsage` can fire.
     - kind: added
       description: "`status` shows the last rescue of the past day."
     - kind: added

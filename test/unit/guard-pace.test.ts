@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Pace } from '../../src/guard/decide/pace.ts';
-import { decideDuringLoop, toLoopConfig } from '../../src/guard/decide/rescue.ts';
+import { mayWaitForLoop, toLoopConfig } from '../../src/guard/decide/rescue.ts';
 import { applyPaces } from '../../src/guard/estimate/growth.ts';
 import { createPlan } from '../../src/run/plan/plan.ts';
 import { findFullestMember } from '../../src/run/plan/quota.ts';
@@ -58,10 +58,14 @@ test('the rescue from a write loop keeps 100 revisions, and defragments only sev
   ]);
 });
 
-test('during a write loop, history is worth a compaction, and free pages are worth no run', () => {
-  const fullest = findFullestMember(createCluster(90, 80), config) ?? assert.fail();
-  const kinds = [100, 200].map(
-    (mib) => decideDuringLoop(fullest, { bytes: mib * MIB, includesHistory: true, basis: '' }, config).kind,
-  );
-  assert.deepEqual(kinds, ['warn', 'compact']);
+test('a run waits for a write loop only if it would return just free pages, below 98 %', () => {
+  const answers = [
+    [90, 100],
+    [90, 200],
+    [99, 100],
+  ].map(([file = 0, mib = 0]) => {
+    const fullest = findFullestMember(createCluster(file, file - 10), config) ?? assert.fail();
+    return mayWaitForLoop(fullest, { bytes: mib * MIB, includesHistory: true, basis: '' }, config);
+  });
+  assert.deepEqual(answers, [true, false, false]);
 });

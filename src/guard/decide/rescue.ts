@@ -6,9 +6,9 @@ import type { Policy } from '../../run/plan/decision.ts';
 import { decideDefragmentation, decideMembers, explainUpgrade } from '../../run/plan/defragment.ts';
 import { formatMemberById } from '../../run/plan/health.ts';
 import {
+  type FullestMember,
   findFullestMember,
   formatQuotaUsage,
-  type FullestMember,
   getQuota,
   MAX_USAGE,
 } from '../../run/plan/quota.ts';
@@ -176,24 +176,19 @@ export function decideRescue(
 }
 
 /**
- * Replaces a run while a write loop is filling etcd. A defragmentation would not delay NOSPACE, and the guard could not stop the loop
- * until it has ended.
+ * Whether a run can wait for the end of a write loop. If it would only return free pages, it would not delay NOSPACE, and the guard
+ * could not stop the loop meanwhile. A file at its quota cannot wait, because it could not show a loop by growing.
  */
-export function decideDuringLoop(
-  fullest: FullestMember,
-  estimate: Estimate,
-  { defrag }: Policy,
-): RescueDecision {
-  const compactable = computeCompactable(fullest, estimate);
-  if (estimate.includesHistory && compactable < defrag.minReclaimBytes)
-    return {
-      kind: 'warn',
-      withheldFor: 'write-loop',
-      reason: 'fast updates are reusing the free pages, so a defragmentation waits until they slow down',
-    };
-  const reason = `${formatQuotaUsage(fullest)}, and a write loop is filling it. The run only compacts`;
-  return { kind: 'compact', withheldFor: 'write-loop', reason };
-}
+export const mayWaitForLoop = (fullest: FullestMember, estimate: Estimate, { defrag }: Policy): boolean =>
+  estimate.includesHistory &&
+  computeCompactable(fullest, estimate) < defrag.minReclaimBytes &&
+  fullest.usage < MAX_USAGE;
+
+export const WAIT_FOR_LOOP: RescueDecision = {
+  kind: 'warn',
+  withheldFor: 'write-loop',
+  reason: 'fast updates are reusing the free pages, so a defragmentation waits until they slow down',
+};
 
 const computeCompactable = ({ status }: FullestMember, { bytes }: Estimate): number =>
   Math.max(0, bytes - (status.dbSize - status.dbSizeInUse));

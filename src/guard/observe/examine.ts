@@ -8,22 +8,23 @@ import { explainDisabledDefrag, listSettingAdvice } from '../../run/plan/advice.
 import { createPlan, type Plan } from '../../run/plan/plan.ts';
 import { MAX_USAGE } from '../../run/plan/quota.ts';
 import { OWN_PREFIX } from '../../util/etcd-keys.ts';
-import { type Cause, findCause } from '../estimate/cause.ts';
-import { takeCensus } from './census.ts';
 import type { Pace } from '../decide/pace.ts';
 import {
-  decideDuringLoop,
   decideRescue,
   type Estimate,
+  mayWaitForLoop,
   type RescueDecision,
   toLoopDecision,
+  WAIT_FOR_LOOP,
 } from '../decide/rescue.ts';
-import { estimateSpace, type PastBackup, type Revisions } from '../estimate/space.ts';
+import type { SteadyFacts } from '../decide/steady.ts';
+import { type Cause, findCause } from '../estimate/cause.ts';
 import { applyPaces, measureGrowth } from '../estimate/growth.ts';
 import { estimatePackingGain, estimateRefilledBytes, isCleanedUp } from '../estimate/refill.ts';
-import { sampleKeys } from './sample.ts';
-import type { SteadyFacts } from '../decide/steady.ts';
+import { estimateSpace, type PastBackup, type Revisions } from '../estimate/space.ts';
 import { findTopResource } from '../estimate/top-resource.ts';
+import { takeCensus } from './census.ts';
+import { sampleKeys } from './sample.ts';
 
 interface Examination extends SteadyFacts {
   /** To the fullest member. */
@@ -80,8 +81,8 @@ export async function examineMember(examination: Examination): Promise<RescueDec
       isUnchanged,
       disabledDefrag,
     });
-    const isReplaced = decided.kind === 'run' && (await isLooping());
-    return isReplaced ? decideDuringLoop(fullest, estimate, config) : decided;
+    const mayWait = decided.kind === 'run' && mayWaitForLoop(fullest, estimate, config);
+    return mayWait && (await isLooping()) ? WAIT_FOR_LOOP : decided;
   }
   const free = Math.max(0, status.dbSize - status.dbSizeInUse);
   const refilledBytes = estimateRefilledBytes(status, cluster, past, config);

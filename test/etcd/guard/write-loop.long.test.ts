@@ -76,6 +76,15 @@ describe('a write loop', { concurrency: 2 }, () => {
     assert.doesNotMatch(JSON.stringify(reports), /"windowFrom":"(write-loop|NOSPACE)/);
   });
 
+  test('without kube-apiserver, its first rescue also shrinks the file', async () => {
+    await using etcd = await startLoopCluster({ size: 3, live: 20 });
+    await etcd.cluster.etcdctl('del', COMPACT_REV_KEY);
+    const env = { COMPACTION_RETENTION: '100' };
+    const { refused } = await etcd.watch({ perMinute: 10, until: (_, runs) => runs > 0 }, env);
+    assert.equal(refused, 0);
+    assert.ok((await etcd.readSizes()).file < 60);
+  });
+
   for (const [what, isLive, settings] of [
     ['of live data', true, {}],
     ['with COMPACTION_SHORTEN_WHEN_FULL=false', false, { COMPACTION_SHORTEN_WHEN_FULL: 'false' }],
