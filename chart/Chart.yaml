@@ -34,6 +34,8 @@ annotations:
     - kind: changed
       description: If the members differ and no majority agrees, runs back them up in turns.
     - kind: changed
+      description: The guard puts off a defragmentation while fast updates are reusing the free pages.
+    - kind: changed
       description: Runs, `status` and `check` call etcd nearly full from the same usage as the guard.
     - kind: changed
       description: "`backup` waits for a slow backup instead of exiting with 6, and lets a waiting run go first."

@@ -222,6 +222,7 @@ async function actNearQuota(
       exitCode: EXIT.ok,
       backupSpeed,
       isAfterLoop,
+      isWaiting: found.withheldFor === 'write-loop',
       ...(hasGrown && { notice: toPauseNotice(reason, config) }),
     };
   }

@@ -16,6 +16,8 @@ export interface CheckResult {
   reassessUsage?: number | undefined;
   /** Whether a rescue has stopped a write loop, now or within GUARD_MIN_PAUSE. */
   isAfterLoop?: boolean | undefined;
+  /** Whether a defragmentation waits for fast updates to slow down. */
+  isWaiting?: boolean | undefined;
   /** Bytes per millisecond, if an assessment has found a backup. */
   backupSpeed?: number | undefined;
   warning?: WarningFigures | undefined;

@@ -53,9 +53,9 @@ export function mayAssess(state: GuardState, usage: number, config: Config, now:
 const followsLoop = ({ loopSeenAt }: GuardState, { at }: Sizes): boolean =>
   at - loopSeenAt < DEFAULT_PAUSE_MS;
 
-/** After a write loop the file keeps its size, so only the size in use shows that etcd is filling up again. */
+/** After a write loop or a wait for one, the file keeps its size, so only the size in use shows that etcd is filling up again. */
 export const hasRefilled = (state: GuardState, probe: Sizes, { guard }: Config): boolean =>
-  followsLoop(state, probe) &&
+  (followsLoop(state, probe) || state.assessment.isWaiting === true) &&
   (state.probe?.inUse ?? 0) < guard.quotaUsage &&
   probe.inUse >= guard.quotaUsage;
 

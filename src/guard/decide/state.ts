@@ -24,7 +24,7 @@ export type GuardState = Readonly<{
   /** The last probe at which NOSPACE kept Kubernetes from starting Jobs. */
   outage?: ProbeFacts | undefined;
   /** The last assessment, which a run includes. `lowestUsage` is the lowest since then. */
-  assessment: { at: number; lowestUsage: number; reassessUsage: number };
+  assessment: { at: number; lowestUsage: number; reassessUsage: number; isWaiting?: boolean | undefined };
   /** When a check has last stopped a write loop, or found that another one recently has. */
   loopSeenAt: number;
   /** The last run. `lowestUsage` is the lowest since then, or since the first probe. */
@@ -89,7 +89,7 @@ export function recordCheck(
     isWatching: state.isWatching || probe.isNearlyFull || getFullAt(pace) < state.dueAt + HANDOVER_MS,
     outage: probe.isAtNoSpace && probe.blocksJobs ? probe : state.outage,
     assessment: isAssessed
-      ? { at: assessedAt, lowestUsage: usage, reassessUsage }
+      ? { at: assessedAt, lowestUsage: usage, reassessUsage, isWaiting: result.isWaiting }
       : { ...assessment, lowestUsage: Math.min(usage, assessment.lowestUsage) },
     loopSeenAt: result.isAfterLoop ? now : state.loopSeenAt,
     run: isRun(result)

@@ -126,6 +126,19 @@ describe('a write loop', { concurrency: 2 }, () => {
     assert.ok((await etcd.readSizes()).file < 60);
   });
 
+  test('the wait for a burst ends for a flood of live data', async () => {
+    await using etcd = await startLoopCluster({ size: 3, live: 50, file: 95 });
+    await compactLikeApiServer(etcd.cluster);
+    await using job = await startJob(etcd.env, { args: ['guard', '--stay=1h'], timeoutMs: 3_600_000 });
+    const isWaiting = () => job.lines.some(hasMessage('a run has to wait'));
+    const hasRun = () => job.lines.some(hasMessage('starting a run'));
+    await etcd.write({ perMinute: 20, until: () => isWaiting() || hasRun() });
+    assert.ok(!hasRun());
+    await etcd.write({ perMinute: 30, isLive: true, until: (inUse) => inUse > 76 });
+    await etcd.write({ perMinute: 10, isLive: true, until: (inUse) => hasRun() || inUse > 92 });
+    assert.ok(hasRun(), JSON.stringify(job.lines));
+  });
+
   test('if its backup fails, nothing is compacted', async () => {
     await using etcd = await startLoopCluster();
     const { reports } = await etcd.watch(
