@@ -29,9 +29,6 @@ async function putKeys(node: FakeNode, count: number): Promise<void> {
     await callGateway(node.clientUrl, {}, 'kv/put', { body: { key: btoa(`/key/${index}`), value: 'AA==' } });
 }
 
-const readTerm = async (node: FakeNode): Promise<number> =>
-  JSON.parse(await node.etcdctl('endpoint', 'status', '--write-out=json'))[0].Status.raftTerm;
-
 const age = (node: FakeNode, name: string) => ageBackup(join(getStore(node), 'prod'), name, 9);
 
 async function damage(node: FakeNode): Promise<void> {
@@ -47,8 +44,8 @@ async function showList(node: FakeNode, ...args: string[]) {
   return { output, hasDefault: LIST_PROMPT.exec(output)?.[1] !== undefined };
 }
 
-test('the only member with the data is not told to join an empty majority that has applied more entries', async () => {
-  await using cluster = await startFakeCluster(3);
+/** Leaves the data only on the third node, which is stopped. The others start empty, and apply more entries than it has. */
+async function emptyMajority(cluster: Awaited<ReturnType<typeof startFakeCluster>>): Promise<void> {
   const [first, second, good] = [cluster.node(0), cluster.node(1), cluster.node(2)];
   await putKeys(first, 600);
   await first.etcdctl('put', KEY, 'now');
@@ -65,27 +62,27 @@ test('the only member with the data is not told to join an empty majority that h
   }
   for (const node of cluster.nodes) node.resume();
   for (const node of cluster.nodes) await node.untilHealthy();
-  const term = await readTerm(good);
   await stopEtcd(good);
   for (const node of [first, second]) await operator.loseDisk(node);
   for (const node of [first, second]) node.resume();
   await first.untilHealthy();
-  // With a later term, the good member would win the election after --undo, and its log would crash the others.
-  while ((await readTerm(first)) <= term) {
-    for (const node of [first, second]) await node.pause();
-    for (const node of [first, second]) node.resume();
-    await first.untilHealthy();
-  }
   await putKeys(first, 400);
+}
 
-  const refusal = await failOn(good, 5, 'restore-newer-data', 'latest', '--yes');
-  await using joining = await operator.confirmOn(good, '--join');
+test('the only member with the data does not join an empty majority that has applied more entries', async () => {
+  await using cluster = await startFakeCluster(3);
+  await emptyMajority(cluster);
+  await using joining = await operator.confirmOn(cluster.node(2), '--join');
   await joining.expect(/--join \S+ --replace-healthy/);
   joining.interrupt();
   await joining.expectExit(130);
-  await restoreOn(good, '--undo', '--yes');
-  await stopEtcd(good);
+});
 
+test('the only member with the data is told how to replace such a majority', async () => {
+  await using cluster = await startFakeCluster(3);
+  await emptyMajority(cluster);
+  const [first, second, good] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+  const refusal = await failOn(good, 5, 'restore-newer-data', 'latest', '--yes');
   await Promise.all([
     restoreOn(good, ...findAdvised(refusal, '--from-member'), '--yes', '--start'),
     ...[first, second].map((node) => restoreOn(node, '--join', ...operator.FORCE)),
