@@ -78,7 +78,7 @@ test('the only member with the data does not join an empty majority that has app
   await joining.expectExit(130);
 });
 
-test('the only member with the data is told how to replace such a majority', async () => {
+test('the advice to the only member with the data replaces such a majority', async () => {
   await using cluster = await startFakeCluster(3);
   await emptyMajority(cluster);
   const [first, second, good] = [cluster.node(0), cluster.node(1), cluster.node(2)];
@@ -329,7 +329,8 @@ test("a run without a majority no longer counts once another node's run has foun
   await backUp(first, { NODE_NAME: first.name, ETCDCTL_DIAL_TIMEOUT: '1s' });
   absent.resume();
   await absent.untilHealthy();
-  await runOn(absent);
+  const newer = await runOn(absent);
+  assertMentions(await failOn(first, 5, 'restore-newer-data', 'latest', ...operator.FORCE), newer);
   await first.etcdctl('put', KEY, 'later');
   for (const node of [odd, absent]) await node.pause('SIGKILL');
   await using terminal = await startInteractiveRestore(first);
