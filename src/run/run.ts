@@ -79,7 +79,7 @@ async function runSteps(run: Run): Promise<void> {
   const { config, recorder } = run;
   await recorder.runUnreported('compare', () => compareBeforeBackup(run));
   const { guarantee, losses } = await recorder.runStep('backup', () => backUp(run));
-  await warnOfGoneNodes(run, guarantee?.kind === 'verified' ? guarantee.manifest.name : undefined);
+  await warnOfGoneNodes(run);
   const isAnnounced = await announceBackup(run, guarantee);
   const isMarked = await writeMark(run);
   await recorder.tryPlanned('prune', run.plan.steps.prune, () => prune(run, guarantee, losses));

@@ -300,9 +300,9 @@ test('a deleted Node is no loss if the nodes mount one share', async () => {
 });
 
 for (const [store, keepLast, warnings] of [
-  ['a share', '1', 0],
-  ['node disks', '1', 0],
-  ['node disks', '9', 1],
+  ['a share', '9', 0],
+  ['a share', '1', 1],
+  ['node disks', '1', 1],
 ] as const)
   test(`a Node that is deleted two runs after its last one: ${warnings} warnings with ${store} and keepLast ${keepLast}`, async () => {
     const name = `idle-${store.at(0)}${keepLast}`;
@@ -316,31 +316,14 @@ for (const [store, keepLast, warnings] of [
     for (const node of ['cp-1', 'cp-2', 'cp-2']) await backUp(onStore(node));
     await remove('cp-1');
     assert.equal(await countLossWarnings(onStore('cp-2')), warnings);
+    assert.equal(await countLossWarnings(onStore('cp-2')), 0);
   });
 
-test('a deleted Node is no loss if its last backup on a share was a rescue that has expired', async () => {
-  const { on, add, remove } = createNodes('rescued');
-  const onShare = (node: string) => ({ ...on(node), BACKUP_STORE: join(disk, 'rescued') });
-  await add('cp-1', 'cp-2');
-  const name = await backUp(onShare('cp-1'), 3);
-  // A real rescue would need a full cluster, which the other tests share.
-  const key = 'etcd-upkeep/nodes/rescued/cp-1';
-  const record = JSON.parse(await cluster.etcdctl('get', '--print-value-only', key));
-  await backUp(onShare('cp-2'), 1);
-  const rescue = { name, startedAt: record.newest.startedAt };
-  await cluster.etcdctl('put', key, JSON.stringify({ ...record, rescue }));
-  for (const file of [name, `${name}.json`]) await rm(join(disk, 'rescued', 'rescued', file));
-  await remove('cp-1');
-  assert.equal(await countLossWarnings(onShare('cp-2')), 0);
-});
-
-test('a deleted Node is reported if it held a backup, even if the rules would not keep its newest one', async () => {
+test('a deleted Node is reported if its last backup is held, although the rules would not keep it', async () => {
   const { on, add, remove } = createNodes('held');
   const keepOne = (node: string) => ({ ...on(node), BACKUP_KEEP_LAST: '1' });
   await add('cp-1', 'cp-2');
-  await fill(cluster, { prefix: '/held/secrets/default/', keys: 600, valueBytes: 100 });
-  await backUp(keepOne('cp-1'));
-  await deleteAll(cluster, '/held/secrets/');
+  await backUp({ ...keepOne('cp-1'), BACKUP_HOLD: 'before the upgrade' }, 10);
   await backUp(keepOne('cp-2'));
   await remove('cp-1');
   assert.equal(await countLossWarnings(keepOne('cp-2')), 1);
