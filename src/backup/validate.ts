@@ -261,17 +261,20 @@ type Latest =
 /**
  * Finds the newest good backup that is not dated after `now` (milliseconds since 1970).
  * @param entries newest first
+ * @param before a time limit instead of `now`. A name has only whole seconds, so the manifest decides
  */
 export async function findLatest(
   repository: Repository,
   entries: readonly CatalogEntry[],
   now: number,
+  before?: Date,
 ): Promise<Latest> {
   const passedOver: SkippedBackup[] = [];
   const good: GoodBackup[] = [];
   let [unread, read] = [entries.length, 0];
-  for await (const one of validateNewestFirst(repository, entries, now)) {
+  for await (const one of validateNewestFirst(repository, entries, before ? Infinity : now)) {
     unread -= 1;
+    if (before && one.ok && new Date(one.manifest.startedAt) >= before) continue;
     if (one.ok || (one.fault !== 'incomplete' && one.fault !== 'ahead')) read += 1; // the others cost no request
     if (one.ok) good.push(one);
     else if (good.length === 0)

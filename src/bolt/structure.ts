@@ -50,6 +50,8 @@ export interface Structure {
   consistentIndex: number;
   /** The number of leases, and the size of their pages. */
   leases: { count: number; bytes: number };
+  /** The number of current members. */
+  memberCount: number;
   /** The IDs of the current and the removed members. The database has no cluster ID. */
   memberIds: string[];
   /** The pages of the leaves in the bucket `key`, in the order of their revisions. */
@@ -169,6 +171,7 @@ function checkBuckets(meta: Meta, buckets: ReadonlyMap<string, Bucket>, usedPage
       }),
       consistentIndex: Number(consistentIndex?.readBigUInt64BE() ?? 0),
       leases: measureLeases(meta, buckets.get('lease')),
+      memberCount: buckets.get('members')?.keys ?? 0,
       memberIds: ['members', 'members_removed'].flatMap((name) => [
         ...(buckets.get(name)?.values.keys() ?? []),
       ]),

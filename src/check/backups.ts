@@ -5,7 +5,7 @@ import { decideLosses, type LossAlarm } from '../backup/loss/decide.ts';
 import { readStoreKnowledge } from '../backup/loss/gather.ts';
 import { getStartTime, type Knowledge } from '../backup/loss/knowledge.ts';
 import { readNodeRecords, selectRecords } from '../backup/loss/records.ts';
-import { type BadBackup, isAhead } from '../backup/validate.ts';
+import type { BadBackup } from '../backup/validate.ts';
 import type { Config } from '../config/config.ts';
 import type { Environment } from '../config/environment.ts';
 import { type Diagnostic, ignoreStoreFailure, isBug, toDiagnostic, withCode } from '../errors.ts';
@@ -86,9 +86,8 @@ async function assessStore(target: BackupTarget & { store: Store }): Promise<Bac
   const knowledge = { threshold: 0, now, clusterId: cluster.id, first, node, records };
 
   const isOnNodes = node !== undefined && identifySharedStore(context) === undefined;
-  // This node's own disk shows better than its record what it has.
   const { present, gone } = await findBackupsElsewhere(context, isOnNodes ? records : []);
-  const elsewhere = present.find(({ startedAt }) => !isAhead({ at: new Date(startedAt) }, now.getTime()));
+  const [elsewhere] = present;
   const isElsewhere = elsewhere && (!own || getStartTime(elsewhere) > getStartTime(own.manifest));
   const newest = isElsewhere ? elsewhere : own?.manifest;
   const earlier = own ? entries.slice(entries.indexOf(own.entry)) : [];

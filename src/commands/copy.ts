@@ -18,7 +18,7 @@ import { loadLossSettings, loadStoreSettings } from '../config/settings.ts';
 import { EXIT, Failure, toWarningFields } from '../errors.ts';
 import { readRecords, warnOfLoss } from '../repository/losses.ts';
 import { type ListedRepository, openRepository, requireCopyStore } from '../repository/open.ts';
-import { pickBackup } from '../repository/pick.ts';
+import { chooseInStore } from '../repository/choose.ts';
 import { openStore } from '../storage/open.ts';
 import type { Store } from '../storage/store.ts';
 import { createProgressReporter } from '../util/progress.ts';
@@ -61,7 +61,7 @@ export async function copyBackups(
   const repository = await openRepository(settings, context);
   const from = repository.store.location;
   const chosen = new Set<CatalogEntry>();
-  for (const name of names) chosen.add(await pickBackup(repository, name, note));
+  for (const name of names) chosen.add((await chooseInStore(repository, name, context)).entry);
   const entries = names.length === 0 ? repository.entries : [...chosen];
   const to = await openStore(copy.config, repository.cluster, signal);
   const done: Record<'copied' | 'present', string[]> = { copied: [], present: [] };

@@ -10,7 +10,7 @@ import { loadStoreSettings } from '../config/settings.ts';
 import { EXIT, Failure } from '../errors.ts';
 import { readRecordedLosses } from '../repository/losses.ts';
 import { type ListedRepository, openRepository } from '../repository/open.ts';
-import { findNamed, type NamedBackup } from '../repository/pick.ts';
+import { findNamed, type NamedBackup } from '../repository/choose.ts';
 import { DAY_MS } from '../util/async.ts';
 import { formatAge, formatBytes } from '../util/format.ts';
 
@@ -44,7 +44,7 @@ export async function deleteBackups(
   const { env, print, note } = context;
   const repository = await openRepository(loadStoreSettings(env), context);
   const { first, losses } = await readRecordedLosses(repository, context);
-  const backups = await findNamed(repository, names, note, first.held);
+  const backups = await findNamed(repository, names, context, first.held);
   await checkDeletable(backups, repository, note);
   if (!yes) await confirmDeletion(backups, repository, context);
 

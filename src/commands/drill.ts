@@ -19,7 +19,7 @@ import { type ApiServer, readReceipt } from '../drill/scratch.ts';
 import { markDone, watchDrill } from '../drill/watchdog.ts';
 import { EXIT, toExitCode } from '../errors.ts';
 import { openForReading } from '../repository/open.ts';
-import { locateBackup } from '../repository/pick.ts';
+import { chooseAndWarn } from '../repository/choose.ts';
 
 export const command = defineCommand({
   summary: 'compare a restored test etcd with its backup',
@@ -120,7 +120,7 @@ async function compareAndReport(
 }
 
 async function readOriginal(which: string, context: CommandContext): Promise<OriginalBackup> {
-  const first = await openForReading(loadStoreSettings(context.env), context);
-  const { repository, entry } = await locateBackup(first, which, context.note);
+  const open = () => openForReading(loadStoreSettings(context.env), context);
+  const { repository, entry } = await chooseAndWarn(which, open, context);
   return { manifest: await readManifest(repository, entry) };
 }

@@ -12,7 +12,8 @@ import type { Receipt } from '../drill/scratch.ts';
 import { EXIT, Failure, formatError } from '../errors.ts';
 import { openRepository } from '../repository/open.ts';
 import { allowNamedBackup } from '../repository/unmounted.ts';
-import { noteLoss, pickManifest, suggestCopy, unusableBackupError } from '../repository/pick.ts';
+import { chooseAndWarn, readChosenManifest } from '../repository/choose.ts';
+import { noteLoss, suggestCopy, unusableBackupError } from '../repository/pick.ts';
 import { type BackupReadContext, verifyBackup } from '../repository/contents.ts';
 import { createPendingFile } from '../storage/file/pending.ts';
 import { runFileOperation } from '../storage/file/system.ts';
@@ -67,9 +68,11 @@ async function fetchBackup(
   const clock = createMonotonicClock(startedAt);
   const settings = loadRecoverySettings(env);
   for (const path of [file, receiptFile]) if (path !== undefined) await checkTarget(path);
-  const first = await openRepository(settings, allowNamedBackup(which, context));
-  const { repository, entry, manifest } = await pickManifest(first, which, note, NOTHING_WRITTEN);
-  if (which !== 'latest') await noteLoss({ repository, entry }, [repository], note);
+  const open = () => openRepository(settings, allowNamedBackup(which, context));
+  const chosen = await chooseAndWarn(which, open, context);
+  const { repository } = chosen;
+  const manifest = await readChosenManifest(chosen, note, NOTHING_WRITTEN);
+  if (which !== 'latest') noteLoss(chosen, manifest, note);
   for (const problem of manifest.problems)
     note(`when the backup was taken, the cluster was unhealthy: ${problem}`);
   await checkFreeSpace(file, manifest.raw.size + TRAILER_BYTES + MARGIN_BYTES);

@@ -9,7 +9,7 @@ import { loadStoreSettings } from '../config/settings.ts';
 import { EXIT, Failure } from '../errors.ts';
 import { announceReleases, readRecordedLosses } from '../repository/losses.ts';
 import { type ListedRepository, openRepository, withStoreTimeout } from '../repository/open.ts';
-import { findNamed, type NamedBackup } from '../repository/pick.ts';
+import { findNamed, type NamedBackup } from '../repository/choose.ts';
 import type { Store } from '../storage/store.ts';
 
 export const command = defineCommand({
@@ -42,7 +42,7 @@ export async function releaseBackups(
   { names, isLossOnly }: { names: readonly string[]; isLossOnly: boolean },
   context: CommandContext,
 ): Promise<number> {
-  const { env, print, note, version } = context;
+  const { env, print, version } = context;
   const repository = await openRepository(loadStoreSettings(env), context);
   const { store, cluster } = repository;
   const { alarms, first, losses: recorded } = await readRecordedLosses(repository, context);
@@ -50,7 +50,7 @@ export async function releaseBackups(
   // An alarm must also be able to end if the node with its backup is gone.
   const remote = alarms.filter(({ backup, place }) => place !== 'first' && names.includes(backup));
   const local = names.filter((name) => !remote.some(({ backup }) => backup === name));
-  const backups = await findNamed(repository, local, note, first.held);
+  const backups = await findNamed(repository, local, context, first.held);
   const unknown = backups.find(({ isUnknown }) => isUnknown);
   if (unknown !== undefined)
     throw new Failure(

@@ -10,7 +10,7 @@ import { loadRecoverySettings } from '../config/settings.ts';
 import { type Diagnostic, EXIT, Failure, isFailure, toDiagnostic, withCode } from '../errors.ts';
 import { type BackupReadContext, toSnapshotFile, verifyBackup } from '../repository/contents.ts';
 import { openForReading } from '../repository/open.ts';
-import { locateBackup } from '../repository/pick.ts';
+import { chooseAndWarn } from '../repository/choose.ts';
 import { FILE_HELP, resolveSource } from '../repository/source.ts';
 import { isStoreError } from '../storage/store.ts';
 import { formatBytes, formatSeconds, pluralize } from '../util/format.ts';
@@ -106,11 +106,11 @@ async function verifyFile(name: string, json: boolean, context: CommandContext):
 async function verifyBackups(which: string, json: boolean, context: CommandContext): Promise<number> {
   const { env, print, note } = context;
   const settings = loadRecoverySettings(env);
-  const first = await openForReading(settings, context, which === 'latest');
+  const open = () => openForReading(settings, context, which === 'latest');
   const isAll = which === 'all';
-  const located = isAll ? undefined : await locateBackup(first, which, note);
-  const repository = located?.repository ?? first;
-  const chosen = located ? [located.entry] : first.entries;
+  const located = isAll ? undefined : await chooseAndWarn(which, open, context);
+  const repository = located?.repository ?? (await open());
+  const chosen = located ? [located.entry] : repository.entries;
   const backups: Verified[] = [];
   let otherClusterCount = 0;
   for (const entry of chosen) {

@@ -1,6 +1,6 @@
 import type { Etcd3 } from 'etcd3';
 import type { Connection, EtcdSettings, Permit } from './client/connection.ts';
-import { getPrefixEnd, readLocalRange, readValue } from './client/keys.ts';
+import { type ReadRange, readLocalRange, readValue } from './client/keys.ts';
 import { listAlarms } from './client/maintenance.ts';
 import { toAlarm, toDecimalId, toHexId } from './client/responses.ts';
 import { readStatusOnce } from './client/status.ts';
@@ -152,16 +152,7 @@ export class AdminClient implements Disposable {
     return (await readValue(this.connection, Buffer.from(key)))?.toString();
   }
 
-  /** Reads the member's own copies of the values below a prefix, up to a hundred. */
-  async list(prefix: string): Promise<string[]> {
-    const key = Buffer.from(prefix);
-    const { kvs } = await readLocalRange(this.connection, {
-      key,
-      range_end: getPrefixEnd(key),
-      limit: '100',
-    });
-    return kvs.map(({ value }) => String(value));
-  }
+  readonly readRange: ReadRange = (request) => readLocalRange(this.connection, request);
 
   async put(key: string, value: string, ttlSeconds?: number): Promise<void> {
     const lease = ttlSeconds

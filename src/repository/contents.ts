@@ -11,8 +11,9 @@ import { createProgressReporter } from '../util/progress.ts';
 import { viewBytes } from '../util/streams.ts';
 import { STRUCTURE_NOT_CHECKED } from '../backup/verify.ts';
 import { readBackup } from '../backup/read.ts';
+import { chooseAndWarn, readChosenManifest } from './choose.ts';
 import { type ListedRepository, openForReading } from './open.ts';
-import { pickManifest, unusableBackupError } from './pick.ts';
+import { unusableBackupError } from './pick.ts';
 import { resolveSource } from './source.ts';
 
 /** A backup or a snapshot file, for commands that read its keys. */
@@ -39,8 +40,9 @@ export async function findContents(which: string, commandContext: CommandContext
   if (source.kind === 'file') return { name: source.path, open: () => openFile(source.path, commandContext) };
   const { context } = source;
   const settings = loadRecoverySettings(context.env);
-  const first = await openForReading(settings, context);
-  const { repository, entry, manifest } = await pickManifest(first, source.which, context.note);
+  const chosen = await chooseAndWarn(source.which, () => openForReading(settings, context), context);
+  const { repository, entry } = chosen;
+  const manifest = await readChosenManifest(chosen, context.note);
   return {
     name: manifest.name,
     backup: {

@@ -38,15 +38,12 @@ export async function readRecordedLosses(
 }
 
 export async function readRecords(cluster: string, caller: Caller): Promise<NodeRecord[]> {
-  const records = await tryWithEtcd(
-    caller,
-    'losses that other nodes have found may be missing',
-    async (client) => {
-      const { readNodeRecords, selectRecords } = await import('../backup/loss/records.ts');
-      return selectRecords(await readNodeRecords(client), cluster, [client.id]);
-    },
-  );
-  return records ?? [];
+  const read = async (client: ClusterClient): Promise<NodeRecord[]> => {
+    const { readNodeRecords, selectRecords } = await import('../backup/loss/records.ts');
+    return selectRecords(await readNodeRecords(client), cluster, [client.id]);
+  };
+  const consequence = 'losses that other nodes have found may be missing';
+  return (await tryWithEtcd(caller, read, { consequence })) ?? [];
 }
 
 /** The kubectl plugin finds the lines that belong to the warning by their indentation. */
@@ -67,10 +64,12 @@ export async function announceReleases(
   caller: Caller,
 ): Promise<void> {
   if (losses.length === 0) return;
-  await tryWithEtcd(caller, 'other nodes report the loss until the next run on this node', async (client) => {
+  const write = async (client: ClusterClient): Promise<void> => {
     const { recordReleases } = await import('../backup/loss/records.ts');
     await recordReleases(client, cluster, losses, new Date());
-  });
+  };
+  const consequence = 'other nodes report the loss until the next run on this node';
+  await tryWithEtcd(caller, write, { consequence });
 }
 
 /** An invalid rule must not keep anyone from the backups. */
@@ -81,11 +80,11 @@ const ETCD_TIMEOUT_MS = 10_000;
 const timeoutError = (): Failure =>
   new Failure('unreachable', 'etcd-unreachable', `it did not respond within ${ETCD_TIMEOUT_MS / 1000} s`);
 
-/** Does nothing unless the store may be a node's disk, and etcd is configured. A failure is noted with its consequence. */
-async function tryWithEtcd<T>(
+/** Does nothing unless the store may be a node's disk, and etcd is configured. A failure is noted if it has a consequence. */
+export async function tryWithEtcd<T>(
   caller: Caller,
-  consequence: string,
   work: (client: ClusterClient) => Promise<T>,
+  { consequence = '', dialLimitMs = ETCD_TIMEOUT_MS / 2 },
 ): Promise<T | undefined> {
   const { env, note, signal } = caller;
   if (!env.ETCDCTL_ENDPOINTS || findNode(caller) === undefined) return undefined;
@@ -93,7 +92,7 @@ async function tryWithEtcd<T>(
   const connectAndWork = async (limit: AbortSignal): Promise<T> => {
     const settings = loadEtcd(env);
     // The wait for a member that is down must leave time for the work.
-    const dialTimeoutMs = Math.min(settings.dialTimeoutMs, ETCD_TIMEOUT_MS / 2);
+    const dialTimeoutMs = Math.min(settings.dialTimeoutMs, dialLimitMs);
     using client = await discover({ ...settings, dialTimeoutMs }, limit);
     return await work(client);
   };
@@ -102,7 +101,7 @@ async function tryWithEtcd<T>(
   } catch (error) {
     signal.throwIfAborted();
     if (isBug(error)) throw error;
-    note(`${consequence}, because etcd cannot be used: ${formatError(error)}`);
+    if (consequence) note(`${consequence}, because etcd cannot be used: ${formatError(error)}`);
     return undefined;
   }
 }

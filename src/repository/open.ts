@@ -16,7 +16,7 @@ export interface ListedRepository extends Repository {
   /** True if this is the repository in the second store. */
   isCopy?: boolean;
   /** Lists the same cluster in the second store; missing if there is none. */
-  findCopy?: () => Promise<RepositoryLookup>;
+  findCopy?: (() => Promise<RepositoryLookup>) | undefined;
 }
 
 /** The backups, or the reason why there are none, as a message. */

@@ -1,22 +1,15 @@
 import {
   type CatalogEntry,
   compareNewestFirst,
-  explainIncomplete,
   hasLossHold,
+  isComplete,
   listLossHolds,
   parseBackupName,
 } from '../backup/catalog.ts';
 import { MissingKey } from '../backup/codec.ts';
 import type { Manifest } from '../backup/manifest.ts';
-import {
-  type BackupSeries,
-  findLatest,
-  getHoldReason,
-  readManifest,
-  type SkippedBackup,
-  validateBackup,
-  validateManifest,
-} from '../backup/validate.ts';
+import { type BackupSeries, findLatest, type SkippedBackup } from '../backup/validate.ts';
+import type { CommandContext } from '../cli/output.ts';
 import {
   Failure,
   formatDiagnostic,
@@ -26,100 +19,82 @@ import {
   toDiagnostic,
   withCode,
 } from '../errors.ts';
-import { isStoreError } from '../storage/store.ts';
-import { DEFAULT_CONCURRENCY, mapConcurrently } from '../util/async.ts';
+import { formatTime, formatWhen } from '../util/format.ts';
 import { type ListedRepository, withStoreTimeout } from './open.ts';
 
-// Resolves the name of a backup, or `latest`, that a command was given.
+// Locates a backup in one or both stores.
 
 type Note = (text: string) => void;
 
-const MAY_BE_IN_COPY = 'the backup may be in the second store: try again with --store copy';
-
 /** A backup, and the store that it is read from. */
-interface LocatedBackup {
+export interface LocatedBackup {
   repository: ListedRepository;
   entry: CatalogEntry;
+  /** The stores that were searched for it. */
+  first?: ListedRepository;
+  second?: ListedRepository | undefined;
 }
 
-/**
- * Locates a backup by its name or `latest`, and reads its manifest.
- * @param consequence what an unusable manifest leads to, for the message
- * @throws Failure, like `pickBackup`; `backup` if the manifest cannot be used
- */
-export async function pickManifest(
-  first: ListedRepository,
-  which: string,
-  note: Note,
-  consequence = '',
-): Promise<LocatedBackup & { manifest: Manifest }> {
-  const { repository, entry } = await locateBackup(first, which, note);
-  try {
-    return { repository, entry, manifest: await readManifest(repository, entry) };
-  } catch (error) {
-    if (repository.findCopy && isStoreError(error, 'archived'))
-      note('the second store may have a copy that is not archived: try again with --store copy');
-    throw unusableBackupError(entry.name, error, consequence);
-  }
-}
+export const isName = (which: unknown): which is string => typeof which === 'string' && which !== 'latest';
 
 /**
- * Like `pickBackup`, for commands that read a backup: `latest` is the newest one of both stores. If each node has its own
- * first store, only the second store has the backups of all nodes.
+ * Like `pickBackup`, but `latest` and a time select the newest backup of both stores. If each node has its own first store,
+ * only the second store has the backups of all nodes. A name leads there only if the command falls back to that store.
  */
 export async function locateBackup(
   first: ListedRepository,
-  which: string,
-  note: Note,
+  which: string | Date,
+  { note, storeChoice }: CommandContext,
 ): Promise<LocatedBackup> {
   const { findCopy } = first;
-  if (findCopy === undefined) {
-    const entry = await pickBackup(first, which, note);
-    if (which === 'latest') await noteLoss({ repository: first, entry }, [first], note);
-    return { repository: first, entry };
-  }
   const own = await pickBackup(first, which, note).catch((error: unknown) => {
-    if (isFailure(error, 'backup')) return error;
+    if (findCopy && isFailure(error, 'backup')) return error;
     throw error;
   });
-  const { second, copy } = which === 'latest' ? await locateNewerCopy(findCopy, own, note) : {};
+  const usable = own instanceof Failure || (isName(which) && !isComplete(own)) ? undefined : own;
+  const searchesBoth = findCopy && (!isName(which) || (!usable && storeChoice === 'first-or-copy'));
+  const { second, copy } = searchesBoth ? await locateNewerCopy(findCopy, which, usable, note) : {};
   const found = copy ?? (own instanceof Failure ? own : { repository: first, entry: own });
   if (found instanceof Failure) {
-    if (which !== 'latest') note(MAY_BE_IN_COPY);
+    if (!searchesBoth) note('the backup may be in the second store: try again with --store copy');
     throw found;
   }
-  if (which === 'latest') {
-    const source = `the ${copy ? 'second' : 'first'} store, ${found.repository.store.location}`;
-    note(`latest is ${found.entry.name}, from ${source}`);
-    await noteLoss(found, second ? [first, second] : [first], note);
-  }
-  return found;
+  const source = `the ${copy ? 'second' : 'first'} store, ${found.repository.store.location}`;
+  if (searchesBoth)
+    note(`${which === 'latest' ? which : 'the backup'} is ${found.entry.name}, from ${source}`);
+  return { ...found, first, second: first.isCopy ? first : second };
 }
 
-/** Lists the second store, and locates its latest backup if it is newer than that of the first store. A failure is only a warning. */
+/** Lists the second store, and locates its backup if it is newer than that of the first store. A failure is only a warning. */
 async function locateNewerCopy(
   findCopy: NonNullable<ListedRepository['findCopy']>,
-  own: CatalogEntry | Failure,
+  which: string | Date,
+  own: CatalogEntry | undefined,
   note: Note,
 ): Promise<{ second?: ListedRepository; copy?: LocatedBackup }> {
   const isNewer = (entry: CatalogEntry): boolean =>
-    own instanceof Failure || (entry.name !== own.name && compareNewestFirst(entry, own) < 0);
+    !own || (entry.name !== own.name && compareNewestFirst(entry, own) < 0);
   try {
     return await withStoreTimeout(async () => {
       const found = await findCopy();
       if (found.kind === 'nothing') return {};
       const { repository: second } = found;
-      if (!second.entries.some(isNewer)) return { second };
-      const entry = await pickLatest(second, (text) => note(`in the second store: ${text}`));
+      if (!selectEntries(second, which).some(isNewer)) return { second };
+      const entry = await pickBackup(second, which, (text) => note(`in the second store: ${text}`));
       return isNewer(entry) ? { second, copy: { repository: second, entry } } : { second };
     });
   } catch (error) {
     if (!isFailure(error, 'backup') && !isFailure(error, 'configuration')) throw error;
-    const message = `the second store may have a newer backup, but it cannot be used: ${formatError(error)}`;
+    const message = `the second store may have ${own ? 'a newer' : 'the'} backup, but it cannot be used: ${formatError(error)}`;
     note(formatWarning(withCode(toDiagnostic(error).code, message)));
     return {};
   }
 }
+
+const selectEntries = ({ entries }: ListedRepository, which: string | Date): CatalogEntry[] =>
+  entries.filter(({ name, at }) =>
+    which instanceof Date ? at < which : which === 'latest' || name === which,
+  );
 
 /** Notes that a backup that cannot be read from the first store may have a copy. */
 export function suggestCopy({ findCopy }: ListedRepository, error: unknown, note: Note): void {
@@ -135,16 +110,17 @@ export function unusableBackupError(name: string, error: unknown, consequence = 
 }
 
 /**
- * Picks a backup of one store by its name or `latest`. If the latest turns out to be damaged, no older backup replaces it.
+ * Picks a backup of one store by its name, `latest` or a time. If the latest turns out to be damaged, no older backup replaces it.
  * @param note prints which backups `latest` skips
  * @throws Failure `configuration` if `which` is not a name, or if `latest` could be of two clusters; `backup` if there is
  * no such backup
  */
-export async function pickBackup(
+async function pickBackup(
   repository: ListedRepository,
-  which: string,
+  which: string | Date,
   note: Note,
 ): Promise<CatalogEntry> {
+  if (which instanceof Date) return pickLatest(repository, note, which);
   if (which === 'latest') return pickLatest(repository, note);
   if (parseBackupName(which) === undefined) {
     throw new Failure(
@@ -163,54 +139,14 @@ export async function pickBackup(
   );
 }
 
-/** A backup that the user named in order to release or delete it. */
-export interface NamedBackup {
-  entry: CatalogEntry;
-  /** Why the backup is held. */
-  hold: string | undefined;
-  /** The BACKUP_HOLD among those reasons. */
-  ownHold?: string | undefined;
-  /** Why this is not a complete backup of the cluster. */
-  problem: string | undefined;
-  /** True if the backup may be held, or may be another cluster's. It must then be left alone. */
-  isUnknown: boolean;
-}
-
-/**
- * Finds backups by their names or `latest`, each once, and reads whether they are held.
- * @param lossHolds the backups that `decideLosses` holds
- * @throws Failure, like `pickBackup`
- */
-export async function findNamed(
-  repository: ListedRepository,
-  names: readonly string[],
-  note: Note,
-  lossHolds: readonly string[],
-): Promise<NamedBackup[]> {
-  const entries = new Set<CatalogEntry>();
-  try {
-    for (const name of names) entries.add(await pickBackup(repository, name, note));
-  } catch (error) {
-    if (repository.findCopy && isFailure(error, 'backup')) note(MAY_BE_IN_COPY);
-    throw error;
-  }
-  return mapConcurrently([...entries], DEFAULT_CONCURRENCY, async (entry) => {
-    const incomplete = explainIncomplete(entry);
-    if (!entry.hasManifest) return { entry, hold: undefined, problem: incomplete, isUnknown: false };
-    const validated = await validateManifest(repository, entry);
-    return {
-      entry,
-      hold: validated.manifest && getHoldReason(validated.manifest, entry, lossHolds),
-      ownHold: entry.isReleased ? undefined : validated.manifest?.hold,
-      problem: validated.ok ? incomplete : validated.problem,
-      isUnknown: validated.manifest === undefined || (!validated.ok && validated.fault === 'other-id'),
-    };
-  });
-}
-
-async function pickLatest(repository: ListedRepository, note: Note): Promise<CatalogEntry> {
+async function pickLatest(repository: ListedRepository, note: Note, before?: Date): Promise<CatalogEntry> {
   const { location } = repository.store;
-  const latest = await findLatest(repository, repository.entries, Date.now());
+  const latest = await findLatest(
+    repository,
+    selectEntries(repository, before ?? 'latest'),
+    Date.now(),
+    before,
+  );
   // An older backup must not replace one that only needs to be rehydrated.
   const archived =
     'passedOver' in latest ? latest.passedOver.find(({ isArchived }) => isArchived) : undefined;
@@ -221,6 +157,8 @@ async function pickLatest(repository: ListedRepository, note: Note): Promise<Cat
       noteOtherIds(latest.series, location, note);
       return latest.entry;
     case 'several-clusters':
+      // A time is the operator's own choice, as a name is.
+      if (before && latest.newest[0]) return pickBackup(repository, latest.newest[0].newest, note);
       throw new Failure(
         'configuration',
         'cluster-ambiguous',
@@ -228,17 +166,17 @@ async function pickLatest(repository: ListedRepository, note: Note): Promise<Cat
       );
     case 'none':
       noteSkipped(latest.passedOver, note);
-      throw new Failure('backup', 'backup-not-found', explainNoLatest(repository, latest.unread));
+      throw new Failure('backup', 'backup-not-found', explainNoLatest(repository, latest.unread, before));
   }
 }
 
 /** Warns if the backup is from after a suspected loss of data that one of the stores, or its own manifest, knows of. */
-export async function noteLoss(
-  { repository, entry }: LocatedBackup,
-  repositories: readonly ListedRepository[],
+export function noteLoss(
+  { repository, entry, first = repository, second }: LocatedBackup,
+  manifest: Manifest | undefined,
   note: Note,
-): Promise<void> {
-  const { manifest } = await validateBackup(repository, entry);
+): void {
+  const repositories = second ? [first, second] : [first];
   const losses = manifest?.comparison?.losses ?? [];
   // One loss can hold several backups. A held one is from after a loss only if its own run knew of that.
   const isBefore = (one: CatalogEntry): boolean =>
@@ -291,9 +229,16 @@ export function explainSeveralClusters(newest: readonly BackupSeries[], location
 
 const formatSeries = ({ clusterId, newest }: BackupSeries): string => `${clusterId} (newest: ${newest})`;
 
-function explainNoLatest({ store, clusterId, entries }: ListedRepository, unread: number): string {
+function explainNoLatest(
+  { store, clusterId, entries }: ListedRepository,
+  unread: number,
+  before?: Date,
+): string {
   const whose = clusterId === undefined ? '' : ` of the cluster ID ${clusterId}`;
   const found = `there is no complete backup${whose} in ${store.location}`;
+  const oldest = entries.at(-1);
+  if (before && oldest)
+    return `${found} from before ${formatTime(before)} UTC: the oldest file is from ${formatWhen(oldest.at.toISOString())}`;
   return unread === 0
     ? `${found}: list shows why`
     : `${found} among the newest ${entries.length - unread}. To use an older one, specify its name`;

@@ -17,6 +17,7 @@ import {
   searchStores,
   withStoreTimeout,
 } from '../repository/open.ts';
+import type { LocatedBackup } from '../repository/pick.ts';
 import { isStoreUnmounted } from '../repository/unmounted.ts';
 import { LOST_FRACTION, proposeBackup, selectOtherClusters } from './plan/proposal.ts';
 
@@ -37,15 +38,11 @@ export interface ListedBackup {
   name: string;
   takenAt: string;
   revision: number;
-  /** The Raft index that its member had applied before the snapshot. */
-  appliedIndex: number;
   clusterId: string;
-  /** The member that sent the snapshot. */
-  memberId: string;
   store: 'first' | 'copy' | 'both';
   /** The size of the unpacked snapshot. */
   bytes: number;
-  overdueAfterMs?: number | undefined;
+  located: LocatedBackup;
   facts: BackupFacts;
 }
 
@@ -132,6 +129,7 @@ async function readBackups(
   { note }: CommandContext,
 ): Promise<ListedBackup[]> {
   const found = new Map<string, ListedBackup>();
+  const second = stores.find(({ which }) => which === 'copy')?.backups;
   for (const { which, backups } of stores) {
     if (backups === undefined) continue;
     const complete = backups.entries.filter(isComplete);
@@ -145,18 +143,15 @@ async function readBackups(
           unread,
         )) {
           if (!one.ok) continue;
-          const { name, startedAt: takenAt, revision, raftAppliedIndex, cluster, member, raw } = one.manifest;
-          const bytes = raw.size + TRAILER_BYTES;
+          const { name, startedAt: takenAt, revision, cluster, raw } = one.manifest;
           found.set(name, {
             name,
             takenAt,
             revision,
-            appliedIndex: raftAppliedIndex,
             clusterId: cluster.id,
-            memberId: member.id,
             store: which,
-            bytes,
-            overdueAfterMs: one.manifest.overdueAfterMs,
+            bytes: raw.size + TRAILER_BYTES,
+            located: { repository: backups, entry: one.entry, second },
             facts: toFacts(one.manifest),
           });
         }

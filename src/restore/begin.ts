@@ -4,10 +4,7 @@ import type { CommandContext } from '../cli/output.ts';
 import { canPrompt, confirm } from '../cli/prompt.ts';
 import { Failure } from '../errors.ts';
 import type { RestoreOrigin } from '../etcd/restore-keys.ts';
-import { findNodeStore } from '../repository/node-directory.ts';
-import { describeNodeStore } from '../repository/other-nodes.ts';
-import { DAY_MS } from '../util/async.ts';
-import { formatAge } from '../util/format.ts';
+import { describeNodeStore } from '../repository/doubt.ts';
 import type { RestoreArguments } from './arguments.ts';
 import { listBackupsQuietly } from './backups.ts';
 import { checkClusterAccess } from './cluster/client.ts';
@@ -39,7 +36,7 @@ import {
   mergePeers,
   toPeer,
 } from './plan/members.ts';
-import { adviseToCompare, ODD_SOURCE } from './plan/source.ts';
+import { adviseToCompare } from './plan/source.ts';
 import {
   describeBackupPlan,
   describeDataSetAside,
@@ -47,7 +44,7 @@ import {
   describeRecoveryPlan,
   listNextSteps,
 } from './plan/text.ts';
-import { doubtfulBackupError, findOddMembers, refuseOlderBackup } from './preflight/better-data.ts';
+import { accessNode, describeDifference } from './preflight/node-records.ts';
 import { checkCertificates } from './preflight/certificates.ts';
 import { checkRequirements, planRestore } from './preflight/checks.ts';
 import { isOnAnotherDisk, refuseChangedDataDirectory } from './preflight/data-directory.ts';
@@ -62,7 +59,7 @@ import { examineCluster, refuseEndedOutage } from './preflight/examine.ts';
 import { planFiles, unpackFiles } from './preflight/files.ts';
 import { examineOwnData } from './preflight/own-data.ts';
 import { proposeRemedy, type Remedy } from './preflight/remedy.ts';
-import { findSnapshotOnNode, selectBackup, type Snapshot } from './source.ts';
+import { findSnapshotOnNode } from './source.ts';
 import type { Target } from './target.ts';
 import { decodeTicket, type Ticket, toMinorVersion } from './ticket.ts';
 
@@ -105,10 +102,8 @@ async function planBackup(
   context: CommandContext,
 ): Promise<Journal> {
   const now = new Date();
-  const which = await selectBackup(given, context);
-  if (which === 'latest') await refuseOlderBackup(target, first, given, context);
-  const snapshot = await findSnapshotOnNode(target.node, which, context);
-  if (which === 'latest' && snapshot.doubt) throw doubtfulBackupError(snapshot.doubt, snapshot.name, given);
+  const snapshot = await findSnapshotOnNode(target.node, given, context, accessNode(target, first));
+  const which = given.before ? snapshot.name : (given.which ?? 'latest');
   await checkRequirements([snapshot.name], context);
 
   const files = target.member.isUnprovisioned
@@ -120,9 +115,6 @@ async function planBackup(
   if (files?.files.some(({ path }) => path.endsWith('/sa.pub'))) plan.foreignTokens = [];
 
   const diagnosis = await diagnoseWithBackupMembers(target, first, plan);
-  // kubeadm's first node may learn only from the backup that it has peers.
-  if ((which === 'latest' || given.isDefault) && diagnosis.peers.length > first.peers.length)
-    await refuseOlderBackup(target, diagnosis, given, context);
   if (!given.replaceHealthy) refuseHealthy(await checkForNewerData(target, diagnosis, context));
   refuseForceNewCluster(target.member, diagnosis.peers.length > 0);
   const [best] = await readPeerRevisions(target, diagnosis.clusters, true);
@@ -132,7 +124,6 @@ async function planBackup(
     describeBackupPlan(plan, target, diagnosis, now, given.yes || given.accept) +
       (files?.text ?? '') +
       describeSurvivor(diagnosis, best, plan.revision) +
-      (which === 'latest' ? describeOldBackup(target, snapshot, now) : '') +
       (which === 'latest' || given.before ? describeNodeStore(target.node.root, context) : ''),
   );
   await confirmPlan(target, diagnosis, given, context, plan.revision);
@@ -238,10 +229,8 @@ async function planRecovery(
       String(own.damage),
       `To compare its database with the other sources, run etcd-upkeep restore in a terminal. Or restore the file ${target.node.toHostPath(own.database)}`,
     );
-  const peers = await readPeerRevisions(target, diagnosis.clusters);
-  const odd = await findOddMembers(target, diagnosis, await listBackupsQuietly(context));
-  if (odd.includes(own.memberId)) context.print(ODD_SOURCE);
-  const best = peers.find(({ peer }) => !odd.includes(peer.id));
+  const [best] = await readPeerRevisions(target, diagnosis.clusters);
+  context.print(await describeDifference(target, diagnosis, await listBackupsQuietly(context), context));
   refuseNewerPeer(own, best, given.replaceHealthy);
   refuseForceNewCluster(target.member, diagnosis.peers.length > 0);
   await checkCertificates(target, now);
@@ -339,14 +328,3 @@ const createMemberSettings = (
   initialCluster: formatInitialCluster([toPeer(member)]),
   token: chooseToken(member, peers.length > 0 ? [] : known, now),
 });
-
-/** The node's own store is the default, and may have been out of use since the backups moved elsewhere. */
-function describeOldBackup({ node }: Target, { backup }: Snapshot, now: Date): string {
-  const age = now.getTime() - Date.parse(backup?.takenAt ?? '');
-  const store = findNodeStore(node.root);
-  if (!(age > 2 * DAY_MS) || !backup?.location.startsWith(node.toLocalPath(store))) return '';
-  return (
-    `The newest backup in ${store} on this node is ${formatAge(age / 1000)} old. Newer ones may be in a ` +
-    'bucket or on a PVC (BACKUP_STORE).\n\n'
-  );
-}

@@ -20,7 +20,7 @@ import { findLockHolder } from './host/processes.ts';
 import { restoreInto } from './into.ts';
 import { convertForReset } from './k3s.ts';
 import { layoutError } from './plan/errors.ts';
-import { findSnapshotOnNode, selectBackup, type Snapshot } from './source.ts';
+import { findSnapshotOnNode, type Snapshot } from './source.ts';
 
 // Finds a distribution whose own procedure the operator follows, and fetches a backup for it. Nothing is changed.
 
@@ -163,7 +163,7 @@ export async function handOver(
           ? 'For the other steps, systemd must run the server, and etcd-upkeep must run outside a container'
           : `See the ${name} documentation for the other steps`),
     );
-  const snapshot = await findSnapshotOnNode(node, await selectBackup(given, context), context);
+  const snapshot = await findSnapshotOnNode(node, given, context);
   const time = formatCompactTime(new Date().toISOString());
   await mkdir(node.toLocalPath(snapshots), { recursive: true, mode: 0o700 });
   const path = node.toLocalPath(join(snapshots, `etcd-upkeep-${time}.db`));

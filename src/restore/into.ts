@@ -4,7 +4,7 @@ import { openDatabase } from '../bolt/database.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { Failure } from '../errors.ts';
 import { createMonotonicClock } from '../util/async.ts';
-import { formatSeconds } from '../util/format.ts';
+import { formatSeconds, formatWhen } from '../util/format.ts';
 import { checkFree, exists, listDirectory, move, syncDirectory } from '../util/fs.ts';
 import type { RestoreArguments } from './arguments.ts';
 import { buildData } from './data/etcdutl.ts';
@@ -12,7 +12,7 @@ import { warnOfAlarms } from './data/member-data.ts';
 import { readWal } from './data/wal.ts';
 import { chooseRevision, estimatePeakBytes } from './plan/backup.ts';
 import { checkRequirements } from './preflight/checks.ts';
-import { findSnapshot, selectBackup, type Snapshot } from './source.ts';
+import { findSnapshot, type Snapshot } from './source.ts';
 
 /** Holds unfinished files. The next restore into the directory removes it. */
 const WORK = '.restore';
@@ -34,12 +34,13 @@ export async function restoreDirectory(
   const startedAt = new Date();
   const clock = createMonotonicClock(startedAt);
   await checkEmpty(directory);
-  const snapshot = await findSnapshot(await selectBackup(given, context), context);
+  const snapshot = await findSnapshot(given, context, { root: '/' });
   await checkRequirements([snapshot.name], context);
   await restoreInto(directory, snapshot, context, { startedAt, reportAlarms: true });
   const seconds = (clock().getTime() - startedAt.getTime()) / 1000;
+  const age = snapshot.backup ? `, taken ${formatWhen(snapshot.backup.takenAt)},` : '';
   context.print(
-    `restored ${snapshot.name} into ${directory} in ${formatSeconds(seconds)}\n\n` +
+    `restored ${snapshot.name}${age} into ${directory} in ${formatSeconds(seconds)}\n\n` +
       (await describeUse(directory)),
   );
 }

@@ -32,7 +32,7 @@ import { listPeers, refuseReturnedCluster } from './plan/phases.ts';
 import { formatNames, REAPPLY_RELEASE } from './plan/text.ts';
 import { diagnose, findReasonToLeave } from './preflight/diagnose.ts';
 import { reportProgress } from './progress.ts';
-import { adviseOnNode, selectBackup, useNodeStore } from './source.ts';
+import { adviseOnNode, findSnapshot, useNodeStore } from './source.ts';
 import { openTarget, type Target } from './target.ts';
 import { decodeTicket, encodeTicket } from './ticket.ts';
 import { undo } from './undo.ts';
@@ -173,7 +173,9 @@ async function isSameRestore(
       given.join && (given.host === undefined || journal.clusterId !== undefined || journal.phase !== 'add')
     );
   if (given.join || given.fromMember) return given.fromMember && journal.method === 'from-member';
-  return [journal.asked, journal.backup].includes(await selectBackup(given, context));
+  // A doubt about the backup was settled when the restore began.
+  const which = given.which ?? (await findSnapshot(given, context)).name;
+  return [journal.asked, journal.backup].includes(which);
 }
 
 /** Describes the state of a restore, and the next steps. */

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { isComplete, parseBackupName } from '../backup/catalog.ts';
+import { parseBackupName } from '../backup/catalog.ts';
 import { MissingKey, type Sink } from '../backup/codec.ts';
 import type { ArchivedFile } from '../backup/files.ts';
 import { toFacts } from '../backup/loss/compare.ts';
@@ -11,22 +11,22 @@ import { drain, TRAILER_BYTES } from '../backup/verify.ts';
 import { writeChunks } from '../backup/write.ts';
 import type { CommandContext } from '../cli/output.ts';
 import { loadIdentities, loadRecoverySettings, loadStoreSettings } from '../config/settings.ts';
-import { Failure, formatDiagnostic, getErrorCode, isFailure } from '../errors.ts';
+import { Failure, formatDiagnostic, getErrorCode } from '../errors.ts';
 import type { Lineage } from '../etcd/restore-keys.ts';
 import { AGE_KEY, findNodeStore, NODE_STORE } from '../repository/node-directory.ts';
-import { type ListedRepository, openRepository, withStoreTimeout } from '../repository/open.ts';
-import { explainUndecided } from '../repository/other-nodes.ts';
-import { noteLoss, pickManifest, suggestCopy, unusableBackupError } from '../repository/pick.ts';
+import { openRepository } from '../repository/open.ts';
+import { chooseBackup, readChosenManifest } from '../repository/choose.ts';
+import type { NodeAccess } from '../repository/doubt.ts';
+import { isName, noteLoss, suggestCopy, unusableBackupError } from '../repository/pick.ts';
 import { findEarlierBackups } from '../repository/previous-store.ts';
 import { verifyBackup } from '../repository/contents.ts';
 import { resolveFile, unknownSourceError } from '../repository/source.ts';
 import { allowNamedBackup } from '../repository/unmounted.ts';
 import { StoreError } from '../storage/store.ts';
-import { formatTime, formatWhen } from '../util/format.ts';
 import type { RestoreArguments } from './arguments.ts';
-import { listRestorableBackups } from './backups.ts';
 import { checkFree, exists, writeNewFile } from '../util/fs.ts';
 import type { Node } from './host/paths.ts';
+import { refusalError } from './plan/errors.ts';
 
 /** What is restored: a backup in a store, or a file. */
 export interface Snapshot {
@@ -37,9 +37,7 @@ export interface Snapshot {
   /** Whether `fetch` returns the given file itself, and so needs no space. */
   isLocal: boolean;
   /** Details from the manifest. Undefined for a file without one. */
-  backup?: { cluster: string; clusterId?: string; takenAt: string; etcdVersion: string; location: string };
-  /** Why the backup may be the wrong copy. */
-  doubt?: string | undefined;
+  backup?: { cluster: string; clusterId?: string; takenAt: string; etcdVersion: string };
   /** What the next run compares the restored cluster with. Undefined for a file without a manifest. */
   source?: NonNullable<Lineage['source']>;
   /**
@@ -54,24 +52,49 @@ export interface Snapshot {
 
 const NOTHING_CHANGED = ', so nothing was changed';
 
-/** Finds what to restore. A name without a slash is the name of a backup, unless such a file exists. */
-export async function findSnapshot(which: string, context: CommandContext): Promise<Snapshot> {
+/**
+ * Finds what to restore. A name without a slash is the name of a backup, unless such a file exists.
+ * @throws Failure `refused` if `latest` or `--before` may select the wrong backup
+ */
+export async function findSnapshot(
+  { which = 'latest', before }: Partial<RestoreArguments>,
+  context: CommandContext,
+  access?: NodeAccess,
+): Promise<Snapshot> {
   const isFile = which !== 'latest' && (which.includes('/') || (await exists(which)));
   if (!isFile && which !== 'latest' && parseBackupName(which) === undefined) throw unknownSourceError(which);
-  if (!isFile) return openBackup(which, allowNamedBackup(which, context));
+  if (!isFile) return openBackup(before ?? which, allowNamedBackup(which, context), access);
   const source = await resolveFile(resolve(which), context);
   return source.kind === 'file'
     ? openSnapshotFile(source.path, context)
-    : openBackup(source.which, source.context);
+    : openBackup(source.which, source.context, access);
 }
 
-async function openBackup(which: string, context: CommandContext): Promise<Snapshot> {
+async function openBackup(
+  which: string | Date,
+  context: CommandContext,
+  access?: NodeAccess,
+): Promise<Snapshot> {
   const { env, note } = context;
   const settings = loadRecoverySettings(env);
-  const first = await openRepository(settings, context);
-  const source = (await findOnlyCopy(first, which, note)) ?? first;
-  const { repository, entry, manifest } = await pickManifest(source, which, note, NOTHING_CHANGED);
-  if (which !== 'latest') await noteLoss({ repository, entry }, [repository], note);
+  const { found, doubt } = await chooseBackup(
+    which,
+    () => openRepository(settings, context),
+    context,
+    access,
+  );
+  if (doubt) {
+    const selector = which instanceof Date ? '--before and its time' : 'latest, which is the default';
+    const anyway =
+      found instanceof Failure
+        ? ''
+        : `. To restore ${found.entry.name} anyway, give that name instead of ${selector}`;
+    throw refusalError('restore-newer-data', `${doubt}. Nothing was changed${anyway}`);
+  }
+  if (found instanceof Failure) throw found;
+  const { repository } = found;
+  const manifest = await readChosenManifest(found, note, NOTHING_CHANGED);
+  if (isName(which)) noteLoss(found, manifest, note);
   const { name, cluster, node, startedAt, etcdVersion, raw, problems, usage } = manifest;
   for (const problem of problems) note(`when the backup was taken, the cluster was unhealthy: ${problem}`);
   const bytes = raw.size + TRAILER_BYTES;
@@ -82,14 +105,7 @@ async function openBackup(which: string, context: CommandContext): Promise<Snaps
     name,
     bytes,
     isLocal: false,
-    backup: {
-      cluster: cluster.name,
-      clusterId: cluster.id,
-      takenAt: startedAt,
-      etcdVersion,
-      location: repository.store.location,
-    },
-    doubt: explainUndecided(manifest),
+    backup: { cluster: cluster.name, clusterId: cluster.id, takenAt: startedAt, etcdVersion },
     source: {
       cluster: cluster.name,
       ...(node !== undefined && { node }),
@@ -109,28 +125,6 @@ async function openBackup(which: string, context: CommandContext): Promise<Snaps
       return target;
     },
   };
-}
-
-/** Returns the second store if the named backup is complete only there. */
-async function findOnlyCopy(
-  first: ListedRepository,
-  name: string,
-  note: CommandContext['note'],
-): Promise<ListedRepository | undefined> {
-  const hasBackup = ({ entries }: ListedRepository): boolean =>
-    entries.some((entry) => entry.name === name && isComplete(entry));
-  if (first.findCopy === undefined || parseBackupName(name) === undefined || hasBackup(first))
-    return undefined;
-  try {
-    const copy = await withStoreTimeout(first.findCopy);
-    if (copy.kind === 'nothing' || !hasBackup(copy.repository)) return undefined;
-    note(`${name} is read from the second store, ${copy.repository.store.location}`);
-    return copy.repository;
-  } catch (error) {
-    if (!isFailure(error, 'backup') && !isFailure(error, 'configuration')) throw error;
-    note(`the second store cannot be used: ${error.message}`);
-    return undefined;
-  }
 }
 
 /**
@@ -200,27 +194,12 @@ export async function adviseOnNode(error: unknown, node: Node, { env, note }: Co
 /** A file can be given by its path on the node, also from within a container. */
 export async function findSnapshotOnNode(
   node: Node,
-  which: string,
+  given: RestoreArguments,
   context: CommandContext,
+  access: NodeAccess = node,
 ): Promise<Snapshot> {
+  const { which = '' } = given;
   const isHostPath =
     which.startsWith('/') && !(await exists(which)) && (await exists(node.toLocalPath(which)));
-  return findSnapshot(isHostPath ? node.toLocalPath(which) : which, context);
-}
-
-/** The backup that the arguments select: a name, a file, the newest one before a time, or `latest`. */
-export async function selectBackup(
-  { which, before }: RestoreArguments,
-  context: CommandContext,
-): Promise<string> {
-  if (before === undefined) return which ?? 'latest';
-  const backups = await listRestorableBackups(context);
-  const found = backups.find(({ takenAt }) => new Date(takenAt) < before);
-  if (found !== undefined) return found.name;
-  const oldest = backups.at(-1);
-  throw new Failure(
-    'backup',
-    'backup-not-found',
-    `there is no backup from before ${formatTime(before)} UTC${oldest ? `: the oldest was taken ${formatWhen(oldest.takenAt)}` : ''}. Nothing was changed`,
-  );
+  return findSnapshot(isHostPath ? { which: node.toLocalPath(which) } : given, context, access);
 }

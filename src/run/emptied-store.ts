@@ -2,12 +2,13 @@ import { hash } from 'node:crypto';
 import { join } from 'node:path';
 import { isComplete } from '../backup/catalog.ts';
 import type { BackupFacts, NodeRecord } from '../backup/loss/formats.ts';
-import { getStartTime, type Knowledge } from '../backup/loss/knowledge.ts';
-import { readLocalRange } from '../etcd/client/keys.ts';
+import type { Knowledge } from '../backup/loss/knowledge.ts';
+import { type NodeBackups, sortNodeBackups } from '../backup/loss/nodes.ts';
+import { readFrom } from '../backup/loss/records.ts';
 import { tryEachVoter } from '../etcd/cluster/members.ts';
 import { ignoreEtcdError } from '../etcd/errors.ts';
 import { withAbort } from '../util/async.ts';
-import { STORES_PREFIX, toResourcePath } from '../util/etcd-keys.ts';
+import { STORES_PREFIX } from '../util/etcd-keys.ts';
 import { list, object, oneOf, parseDocument, string } from '../util/schema.ts';
 import type { LossContext } from './knowledge.ts';
 
@@ -36,9 +37,7 @@ export function identifySharedStore({ config, isGuardLoop, store }: StoreContext
 
 /** It needs no quorum. @throws EtcdError */
 async function readKey({ client, signal }: StoreContext, name: string) {
-  const key = Buffer.from(name);
-  const reading = tryEachVoter(client, undefined, (connection) => readLocalRange(connection, { key }));
-  return (await withAbort(reading, signal)).kvs[0];
+  return (await withAbort(readFrom(client, { key: Buffer.from(name) }), signal)).kvs[0];
 }
 
 async function isRecorded(run: StoreContext, store: string): Promise<boolean> {
@@ -75,27 +74,13 @@ export const recordReportedBackups = (run: StoreContext, backups: readonly Backu
 export const isOnNodeDisks = ({ config: { backup }, isGuardLoop }: StoreContext): boolean =>
   backup.node !== undefined && backup.hostPath !== undefined && !isGuardLoop;
 
-/**
- * Finds the newest backup of each other node, newest first. It counts as `gone` without a Node, or if that was created after the
- * backup, and so may be another machine. If etcd lacks this node too, it does not store these nodes, and none counts as gone.
- * @throws EtcdError
- */
-export async function findBackupsElsewhere(
-  run: StoreContext,
+/** @throws EtcdError */
+export function findBackupsElsewhere(
+  { client, config, signal }: StoreContext,
   records: readonly NodeRecord[],
-): Promise<{ present: BackupFacts[]; gone: BackupFacts[] }> {
-  const { backup, objectPrefix } = run.config;
-  const readNode = (name = '') => readKey(run, objectPrefix + toResourcePath('nodes') + name);
-  const others = records
-    .flatMap(({ newest }) => (newest.node === undefined || newest.node === backup.node ? [] : newest))
-    .toSorted((a, b) => getStartTime(b) - getStartTime(a));
-  if (others.length === 0 || (await readNode(backup.node)) === undefined)
-    return { present: others, gone: [] };
-  const nodes = await Promise.all(others.map(({ node }) => readNode(node)));
-  const { present = [], gone = [] } = Object.groupBy(others, ({ revision }, index) =>
-    Number(nodes[index]?.create_revision ?? Infinity) <= revision ? 'present' : 'gone',
-  );
-  return { present, gone };
+): Promise<NodeBackups> {
+  const view = { node: config.backup.node, objectPrefix: config.objectPrefix, now: new Date() };
+  return withAbort(sortNodeBackups(client, records, view), signal);
 }
 
 const SEE_MANUAL = 'See docs/stores.md#backups-that-are-gone';

@@ -1,3 +1,4 @@
+import { getAgreement } from '../backup/loss/compare.ts';
 import { findNewestWithSameId } from '../backup/loss/detect.ts';
 import type { BackupFacts, NodeRecord } from '../backup/loss/formats.ts';
 import { readStoreKnowledge, type Wanted } from '../backup/loss/gather.ts';
@@ -56,9 +57,10 @@ export async function gatherKnowledge(
   };
 
   // A wiped cluster keeps its ID, and may have passed the old revision again.
-  const { lock, oddMembers } = findNewestWithSameId(listKnownBackups(knowledge), current) ?? {};
+  const last = findNewestWithSameId(listKnownBackups(knowledge), current);
   // If the members differed, the lock's revision can be that of any of them.
-  const mayAsk = threshold > 0 && lock !== undefined && !oddMembers && cluster.leaderId !== undefined;
+  const lock = last && getAgreement(last) === 'no-difference' ? last.lock : undefined;
+  const mayAsk = threshold > 0 && lock !== undefined && cluster.leaderId !== undefined;
   return { ...knowledge, isOtherHistory: mayAsk && (await lacksLockInHistory(client, lock)) };
 }
 

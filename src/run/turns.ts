@@ -1,13 +1,13 @@
 import { isComplete, readListing } from '../backup/catalog.ts';
-import { toFacts } from '../backup/loss/compare.ts';
-import { getStartTime } from '../backup/loss/knowledge.ts';
+import { getAgreement, toFacts } from '../backup/loss/compare.ts';
+import type { BackupFacts, NodeRecord } from '../backup/loss/formats.ts';
+import { compareNames, getStartTime } from '../backup/loss/knowledge.ts';
 import { readNodeRecords, selectRecords } from '../backup/loss/records.ts';
 import { isAhead, validateBackup } from '../backup/validate.ts';
 import { ignoreStoreFailure } from '../errors.ts';
 import { isMajority } from '../etcd/cluster/majority.ts';
 import { ignoreEtcdError } from '../etcd/errors.ts';
 import { type ClusterStatus, getVoters, isDeferred, lacksMajority } from '../etcd/types.ts';
-import { listOddMembers } from '../repository/other-nodes.ts';
 import { withAbort } from '../util/async.ts';
 import { type Run, toRepository } from './context.ts';
 import { withLimit } from './knowledge.ts';
@@ -26,7 +26,7 @@ export async function takeTurns(run: Run): Promise<void> {
     ignoreStoreFailure,
   );
   // A large database is compared during its backup, so only the last run can tell in advance.
-  if (last === undefined || !(isKnown || last.backups[0]?.oddMembers)) return;
+  if (last === undefined || !(isKnown || getAgreement(last.backups[0] ?? {}) !== 'no-difference')) return;
   const { backups, odd } = last;
   const others = getVoters(run.cluster).filter(({ id, status }) => status && !odd.includes(id));
   run.comparison.setTurns({
@@ -66,4 +66,17 @@ async function readLastRuns(run: Run, limit: AbortSignal) {
   );
   const hasLoss = manifests[0]?.comparison?.losses.some(({ state }) => state === 'open');
   return { backups, odd: hasLoss ? [] : listOddMembers(backups, own) };
+}
+
+/**
+ * Lists the members that a majority has disagreed with, unless a later run has found no difference. After a suspected loss there
+ * are none, because the majority may be the members that have started empty.
+ */
+export function listOddMembers(own: readonly BackupFacts[], records: readonly NodeRecord[]): string[] {
+  if (records.some(({ losses }) => losses.some(({ state }) => state === 'open'))) return [];
+  const all = [...own, ...records.map(({ newest }) => newest)].toSorted((a, b) =>
+    compareNames(b.name, a.name),
+  );
+  const end = all.findIndex((one) => getAgreement(one) === 'no-difference');
+  return all.slice(0, end < 0 ? undefined : end).flatMap(({ oddMembers = [] }) => oddMembers);
 }

@@ -4,7 +4,7 @@ import { after, test } from 'node:test';
 import { ageBackup } from '../support/backups/age-backup.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { waitForApiServers } from './accident.ts';
-import { findCommand, startNodeDisks } from './node-disks.ts';
+import { startNodeDisks } from './node-disks.ts';
 import { installNodeScript, typeRestore } from './restore-setup.ts';
 
 // The chart's default on three kubeadm nodes: the node script on a node whose backup is not the newest one.
@@ -31,6 +31,20 @@ test('while etcd is healthy, the list has no default, and names the node with th
   assertMentions(output, 'cp-1', newer);
 });
 
+test('after a mistake, --before and --into refuse the older backup, and fetch warns', async (t) => {
+  const now = new Date().toISOString();
+  for (const [command, code] of [
+    [`restore --before ${now} --replace-healthy --yes --start`, 5],
+    ['restore latest --into /var/restore/into', 5],
+    ['fetch latest /var/tmp/snapshot.db', 0],
+  ] as const) {
+    const output = await second.shell(`etcd-upkeep ${command} 2>&1; echo "exit $?"`);
+    t.diagnostic(output);
+    assertMentions(output, '[restore-newer-data]', 'cp-1', newer, `exit ${code}`);
+  }
+  assert.doesNotMatch(await paste('kubectl etcd-upkeep verify latest --node cp-2'), /restore-newer-data/);
+});
+
 test('with all databases damaged, latest refuses a backup of nine days, and works on the right node', async (t) => {
   const old = await ageBackup(`${second.folder}/backups/etcd-upkeep/production`, older, 9);
   await Promise.all(hosts.map((host) => host.cutPower()));
@@ -39,8 +53,7 @@ test('with all databases damaged, latest refuses a backup of nine days, and work
 
   const refusal = await second.shell('etcd-upkeep restore latest --yes --start 2>&1 || echo "exit $?"');
   t.diagnostic(refusal);
-  assertMentions(refusal, '[restore-newer-data]', 'exit 5');
-  assert.equal(findCommand(refusal, 'etcd-upkeep restore 2'), `etcd-upkeep restore ${old} --yes --start`);
+  assertMentions(refusal, '[restore-newer-data]', 'exit 5', old);
 
   await first.shell('etcd-upkeep restore latest --yes --start');
   for (const host of hosts.slice(1)) await host.shell('etcd-upkeep restore --join --yes');

@@ -35,6 +35,16 @@ export function toFacts(manifest: Manifest): BackupFacts {
   };
 }
 
+/** Names what a backup's `oddMembers` says of the members' data. `outvoted` are the members that it lists. */
+export function getAgreement({ oddMembers }: Pick<BackupFacts, 'oddMembers'>) {
+  if (oddMembers === undefined) return 'no-difference';
+  return oddMembers.length === 0 ? 'no-majority' : 'outvoted';
+}
+
+/** Whether this member is not known to have had the backup's data, because the members differed. */
+export const mayHaveDiffered = (backup: BackupFacts, memberId = ''): boolean =>
+  getAgreement(backup) === 'no-majority' || (backup.oddMembers?.includes(memberId) ?? false);
+
 /** Whether `backup` is of a cluster that replaced the one with this ID by a restore. */
 export const isSuccessorOf = (backup: BackupFacts, id: string): boolean =>
   backup.lineage?.predecessors.includes(id) ?? false;
@@ -56,11 +66,13 @@ export function describeMissingHistory(
   const isSameId = previous.cluster.id === current.cluster.id;
   const isSameCluster = areRelated(previous, current);
   // Without a majority, runs take turns among members whose revisions differ.
-  const { oddMembers } = previous;
   // The turns end with a quorum that agrees, which the lock needs. A cluster that has started empty has applied fewer entries.
-  const isTurn = current.oddMembers
-    ? oddMembers?.length === 0 || oddMembers?.includes(current.memberId ?? '')
-    : oddMembers?.length === 0 && current.lock && current.raftAppliedIndex > previous.raftAppliedIndex;
+  const isTurn =
+    getAgreement(current) === 'no-difference'
+      ? getAgreement(previous) === 'no-majority' &&
+        current.lock &&
+        current.raftAppliedIndex > previous.raftAppliedIndex
+      : mayHaveDiffered(previous, current.memberId);
   if (isSameId && isTurn && previous.memberId !== current.memberId) return undefined;
   if (countKeys(previous) < (isSameCluster ? 1 : MIN_KEYS) || (!isSameCluster && previous.lineage))
     return undefined;

@@ -1,4 +1,4 @@
-import { getPrefixEnd, readLocalRange } from '../../etcd/client/keys.ts';
+import { getPrefixEnd, type ReadRange, readLocalRange } from '../../etcd/client/keys.ts';
 import type { ClusterClient } from '../../etcd/cluster/discover.ts';
 import { tryEachVoter } from '../../etcd/cluster/members.ts';
 import { DAY_MS } from '../../util/async.ts';
@@ -24,11 +24,20 @@ const MAX_RECORDS = 16;
 /** The valid records of all cluster names, by the end of their key. */
 export type NodeRecords = ReadonlyMap<string, NodeRecord>;
 
-/** It needs no quorum. @throws EtcdError */
-export async function readNodeRecords(client: ClusterClient): Promise<NodeRecords> {
+/** Reads from any voter, or through a restore's own client. It needs no quorum. @throws EtcdError */
+export const readFrom = (source: ClusterClient | ReadRange, range: Parameters<ReadRange>[0]) =>
+  typeof source === 'function'
+    ? source(range)
+    : tryEachVoter(source, undefined, (connection) => readLocalRange(connection, range));
+
+/** @throws EtcdError */
+export async function readNodeRecords(source: ClusterClient | ReadRange): Promise<NodeRecords> {
   const key = Buffer.from(NODES_PREFIX);
-  const range = { key, range_end: getPrefixEnd(key), limit: String(4 * MAX_RECORDS) };
-  const { kvs } = await tryEachVoter(client, undefined, (connection) => readLocalRange(connection, range));
+  const { kvs } = await readFrom(source, {
+    key,
+    range_end: getPrefixEnd(key),
+    limit: String(4 * MAX_RECORDS),
+  });
   return new Map(
     kvs.flatMap((stored) => {
       const record = parseNodeRecord(String(stored.value));

@@ -18,6 +18,9 @@ export interface RangeResult {
   revision: number;
 }
 
+/** Reads a range from any one member, without a quorum. */
+export type ReadRange = (request: IRangeRequest) => Promise<RangeResult>;
+
 /** Reads a range from this member alone. */
 export const readLocalRange = (
   connection: Connection,

@@ -1,3 +1,4 @@
+import { mayHaveDiffered } from '../../backup/loss/compare.ts';
 import { formatWhen } from '../../util/format.ts';
 import type { ListedBackup, RestorableBackup } from '../backups.ts';
 import type { OwnData, RecoverableData } from '../data/member-data.ts';
@@ -49,15 +50,13 @@ export function chooseSource({ own, best, backups }: Sources, isStalled = false)
  * @param backups newest first
  */
 export function findLostWrites(own: RecoverableData, backups: readonly ListedBackup[]): string | undefined {
-  const newest = backups.find(({ clusterId, memberId }) =>
-    own.clusterId === undefined ? own.members.some(({ id }) => id === memberId) : clusterId === own.clusterId,
-  );
-  if (newest === undefined || own.appliedIndex <= newest.appliedIndex || own.revision >= newest.revision)
+  const newest = backups.find(({ clusterId, facts }) =>
+    own.clusterId ? clusterId === own.clusterId : own.members.some(({ id }) => id === facts.memberId),
+  )?.facts;
+  if (newest === undefined || own.appliedIndex <= newest.raftAppliedIndex || own.revision >= newest.revision)
     return undefined;
   // If the members differed, the backup's revision says nothing about one that was not in its majority.
-  const { oddMembers } = newest.facts;
-  const mayDiffer = oddMembers?.length === 0 || oddMembers?.includes(own.memberId);
-  if (mayDiffer && newest.memberId !== own.memberId) return undefined;
+  if (mayHaveDiffered(newest, own.memberId) && newest.memberId !== own.memberId) return undefined;
   return `its database is damaged (it is newer than the backup ${newest.name}, but has revision ${own.revision} instead of at least ${newest.revision})`;
 }
 
@@ -99,23 +98,6 @@ export function describeOwnData({ peers }: Diagnosis, own: OwnData): string {
   const alarm = typeof own !== 'string' && isCorrupt(own) ? ' It has a CORRUPT alarm.' : '';
   const advice = peers.length > 0 && typeof own === 'string' ? `${COMPARE_ADVICE}\n` : '';
   return `${peers.length > 0 ? 'This member has no healthy quorum' : 'etcd is not healthy'}. The data of this member ${describeDataState(own)}.${alarm}\n${advice}`;
-}
-
-export const UNDECIDED_MEMBERS =
-  "No member's data is proposed: the members differed in the last run that this node knows of, and no majority agreed. If you " +
-  'know which one is right, run etcd-upkeep restore --from-member on its node.\n';
-
-export const ODD_SOURCE =
-  "The last run that this node knows of found that this member's data differs from the majority's, so it may lack writes.\n";
-
-export function describeOddMembers(odd: string[], own: RecoverableData | undefined, peers: PeerRevision[]) {
-  const others = formatMembers(peers.flatMap(({ peer }) => (odd.includes(peer.id) ? peer : [])));
-  const names = [own && odd.includes(own.memberId) && 'this member', others].filter(Boolean).join(' and ');
-  return (
-    names &&
-    `The data of ${names} is not proposed: the last run that this node knows of found that it differs from the majority's. To use it anyway, ` +
-      'run etcd-upkeep restore --from-member on its node.\n'
-  );
 }
 
 export function describeProposal(

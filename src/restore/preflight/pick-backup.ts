@@ -1,13 +1,14 @@
 import { type CommandContext, formatTable } from '../../cli/output.ts';
 import { promptUser } from '../../cli/prompt.ts';
 import { Failure } from '../../errors.ts';
-import { describeNodeStore } from '../../repository/other-nodes.ts';
+import { chooseBackup } from '../../repository/choose.ts';
+import { describeNodeStore } from '../../repository/doubt.ts';
 import { formatBytes, formatWhen } from '../../util/format.ts';
 import { describeLosses, type Diagnosis } from '../plan/diagnosis.ts';
 import type { RestorableBackup } from '../backups.ts';
 import type { Target } from '../target.ts';
-import { doubtNewest } from './better-data.ts';
 import { checkRequirements } from './checks.ts';
+import { accessNode } from './node-records.ts';
 
 const MAX_LISTED = 20;
 
@@ -16,15 +17,15 @@ const formatLossNote = ({ isBeforeLoss, isAfterLoss }: RestorableBackup): string
 
 /**
  * Lists the backups, and lets the operator choose. `caveat` says why the choice may be wrong.
- * @param reason why there is no default
+ * @param hasNewerMember whether a member that is not proposed is newer than the backups
  */
 export async function pickFromList(
   target: Target,
   diagnosis: Diagnosis,
   backups: readonly RestorableBackup[],
   context: CommandContext,
-  reason?: string,
-): Promise<{ which: string; caveat?: string | undefined; isDefault?: boolean }> {
+  hasNewerMember = false,
+): Promise<{ which: string; caveat?: string | undefined }> {
   if (backups.length === 0) return { which: 'latest' }; // The error for `latest` names the stores that were searched.
   await checkRequirements(
     backups.map(({ name }) => name),
@@ -32,10 +33,14 @@ export async function pickFromList(
   );
   const listed = backups.filter(({ isBeforeLoss }, index) => index < MAX_LISTED || isBeforeLoss);
   const usual = listed.find(({ isProposed }) => isProposed);
-  const doubt = usual && ((await doubtNewest(target, diagnosis, usual, context)) ?? reason);
+  // The last backup before a loss is better than any newer one.
+  const access = usual?.isBeforeLoss ? undefined : accessNode(target, diagnosis);
+  const choice =
+    usual && (await chooseBackup(usual.located, async () => usual.located.repository, context, access));
+  const doubt = usual && (choice?.doubt ?? (hasNewerMember && 'a member has newer data'));
   const proposed = usual && !doubt ? listed.indexOf(usual) + 1 : 0;
   const where = doubt
-    ? `No backup is the default: ${doubt}. To use this node's backup anyway, type ${usual.name}\n\n`
+    ? `No backup is the default: ${doubt}. To use the usual one anyway, type ${usual.name}\n\n`
     : describeNodeStore(target.node.root, context);
   const columns = {
     '#': (backup: RestorableBackup) => String(listed.indexOf(backup) + 1),
@@ -60,7 +65,7 @@ export async function pickFromList(
     if (answer === undefined || /^(no?|q)$/i.test(answer))
       throw new Failure('backup', 'not-confirmed', 'nothing was changed: no backup was chosen');
     const chosen = backups.find(({ name }) => name === answer) ?? listed[Number(answer || proposed) - 1];
-    if (chosen !== undefined) return { which: chosen.name, caveat: chosen.caveat, isDefault: answer === '' };
+    if (chosen !== undefined) return { which: chosen.name, caveat: chosen.caveat };
     context.note(`there is no backup ${JSON.stringify(answer)} in the list. Type no to stop`);
   }
 }

@@ -15,15 +15,13 @@ import type { OwnData } from '../data/member-data.ts';
 import {
   chooseSource,
   describeAlternative,
-  describeOddMembers,
   describeOwnData,
   describeProposal,
   type Sources,
-  UNDECIDED_MEMBERS,
 } from '../plan/source.ts';
 import { adviseOnDataDir } from '../plan/outage.ts';
-import { findOddMembers, isUndecided } from './better-data.ts';
 import { findReasonToLeave, isClusterStalled, readPeerRevisions } from './diagnose.ts';
+import { describeDifference } from './node-records.ts';
 import { examineOwnData } from './own-data.ts';
 import { pickFromList } from './pick-backup.ts';
 
@@ -36,8 +34,6 @@ export interface Remedy
   proposedData?: OwnData;
   /** Why the chosen source may be the wrong one. The plan repeats it before its prompt. */
   caveat?: string | undefined;
-  /** Whether the operator has only accepted the default of the list. */
-  isDefault?: boolean;
 }
 
 /** Explains the state of the cluster, and proposes the remedy that loses least. The remedy then shows its plan. */
@@ -92,12 +88,17 @@ async function proposeSource(
   print(describeOwnData(diagnosis, own));
   const sources = await gatherSources(target, diagnosis, own, context);
   const source = chooseSource(sources, isStalled);
-  if (source === 'backup') {
+  const difference = await describeDifference(target, diagnosis, sources.backups, context);
+  if (difference)
+    print(
+      `${difference}So no member is proposed. If you know which one is right, run etcd-upkeep restore --from-member on its node.\n`,
+    );
+  if (source === 'backup' || difference) {
     const { outage, hasData } = diagnosis;
     print(outage?.text ?? '');
     // The plan repeats it only as a reason to say no, and damage is none.
     if (outage && hasData && typeof own === 'string') outage.text = '';
-    return pickFromList(target, diagnosis, sources.backups, context, sources.doubt);
+    return pickFromList(target, diagnosis, sources.backups, context, source !== 'backup');
   }
   print(describeProposal(source, sources, new Date(), replaceHealthy));
   if (source === 'peer') return { join: true };
@@ -111,37 +112,23 @@ async function gatherSources(
   diagnosis: Diagnosis,
   own: OwnData,
   context: CommandContext,
-): Promise<Sources & { doubt?: string | undefined }> {
+): Promise<Sources> {
   const data = typeof own === 'string' ? undefined : own;
   const emptied = diagnosis.newerData && diagnosis.healthyCluster;
-  const peers = await readPeerRevisions(
+  const [best] = await readPeerRevisions(
     target,
     diagnosis.clusters.filter((one) => one !== emptied),
   );
   const backups = await listRestorableBackups(context, (data ?? diagnosis.own.data)?.clusterId).catch(
     (error: unknown) => {
-      if (!(error instanceof Failure) || chooseSource({ own, best: peers[0], backups: [] }) === 'backup')
-        throw error;
+      if (!(error instanceof Failure) || chooseSource({ own, best, backups: [] }) === 'backup') throw error;
       context.signal.throwIfAborted();
       context.note(`the backups could not be listed: ${error.message}`);
       return [];
     },
   );
-  // The newest backup can be of the wrong member, so being newer than it proves nothing.
-  if (await isUndecided(target, diagnosis, backups[0])) {
-    context.print(UNDECIDED_MEMBERS);
-    return { own: 'it is no source', best: undefined, backups };
-  }
-  const hasLoss = backups.some(({ isBeforeLoss, isAfterLoss }) => isBeforeLoss || isAfterLoss);
-  const odd = hasLoss ? [] : await findOddMembers(target, diagnosis, backups);
-  const best = peers.find(({ peer }) => !odd.includes(peer.id));
-  context.print(describeOddMembers(odd, data, peers));
-  if (data === undefined || odd.includes(data.memberId)) {
-    const isNewer = data !== undefined && data.revision > (backups[0]?.revision ?? Infinity);
-    const doubt = isNewer ? 'this member has newer data, although it differs' : undefined;
-    return { own: 'it is no source', best, backups, doubt };
-  }
+  if (data === undefined) return { own, best, backups };
   // If the cluster ID was lost with the WAL, a backup that one of the members has sent still has it.
-  const related = backups.find(({ memberId }) => data.members.some(({ id }) => id === memberId));
+  const related = backups.find(({ facts }) => data.members.some(({ id }) => id === facts.memberId));
   return { own: { ...data, clusterId: data.clusterId ?? related?.clusterId }, best, backups };
 }

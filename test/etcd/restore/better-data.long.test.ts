@@ -1,48 +1,28 @@
 import assert from 'node:assert/strict';
-import { cp, readdir, rename, symlink, truncate } from 'node:fs/promises';
+import { cp, readdir, rename, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { ageBackup } from '../../support/backups/age-backup.ts';
-import { callGateway } from '../../support/etcd/gateway.ts';
-import { applyTwice, locateDatabase, loseWrites } from '../../support/etcd/lost-data.ts';
+import { applyTwice, loseWrites } from '../../support/etcd/lost-data.ts';
+import { assertCommandEnded, getPrintedCode, runCommand } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { runProgram } from '../../support/process/run-program.ts';
 import { listAdvised } from '../../support/run/diverged.ts';
 import { getReport } from '../../support/run/report.ts';
+import { toCopyEnv } from '../../support/stores/copy-variables.ts';
+import { startS3 } from '../../support/stores/s3-server.ts';
 import { etcdutl } from '../../support/tools/tools.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 import { type FakeNode, startFakeCluster, startFakeNode } from './fake-node.ts';
+import { age, damage, getStore, inheritEnv, putKeys, runOn, showList } from './node-disks.ts';
 import * as operator from './operator.ts';
 import { findAdvised, stopEtcd, toMember } from './operator.ts';
+import { runRestore } from './run-restore.ts';
 
 // A restore chooses no source by itself if better data is or may be elsewhere, and takes the one that the operator names.
 
-const { KEY, backUp, buildNodeEnv, failOn, readKey, restoreOn, restorePaused, startInteractiveRestore } =
-  operator;
-const LIST_PROMPT = /to stop( \[\d+\])?:/;
-const getStore = ({ root }: FakeNode) => join(root, 'var/backups/etcd-upkeep');
-const runOn = (node: FakeNode) => backUp(node, { NODE_NAME: node.name });
+const { KEY, backUp, buildNodeEnv, failOn, readKey, restoreOn, restorePaused } = operator;
 const runUnnamed = (node: FakeNode) => backUp(node, { NODE_NAME: node.name, CLUSTER_NAME: '' });
-
-async function putKeys(node: FakeNode, count: number): Promise<void> {
-  for (let index = 0; index < count; index += 1)
-    await callGateway(node.clientUrl, {}, 'kv/put', { body: { key: btoa(`/key/${index}`), value: 'AA==' } });
-}
-
-const age = (node: FakeNode, name: string) => ageBackup(join(getStore(node), 'prod'), name, 9);
-
-async function damage(node: FakeNode): Promise<void> {
-  await node.pause('SIGKILL');
-  await truncate(locateDatabase({ dataDir: node.data }), 100);
-}
-
-/** Runs `restore` in a terminal up to its list of backups, and stops there. */
-async function showList(node: FakeNode, ...args: string[]) {
-  await using terminal = await startInteractiveRestore(node, ...args);
-  await terminal.answer(LIST_PROMPT, 'no');
-  const output = await terminal.expectExit(4);
-  return { output, hasDefault: LIST_PROMPT.exec(output)?.[1] !== undefined };
-}
 
 /** Leaves the data only on the third node, which is stopped. The others start empty, and apply more entries than it has. */
 async function emptyMajority(cluster: Awaited<ReturnType<typeof startFakeCluster>>): Promise<void> {
@@ -112,7 +92,8 @@ describe('with backups on node disks', { concurrency: 1 }, () => {
     await cp(getStore(second), volume, { recursive: true });
     assert.equal((await showList(second, '--store', volume)).hasDefault, true);
 
-    await restorePaused(second, ...findAdvised(refusal, old));
+    assertMentions(refusal, old);
+    await restorePaused(second, old, '--yes', '--start');
     assert.equal(await readKey(second), 'old');
   });
 
@@ -130,8 +111,83 @@ describe('with backups on node disks', { concurrency: 1 }, () => {
     await node.etcdctl('put', KEY, 'old');
     await age(node, await runOn(node));
     await damage(node);
+    const into = await runRestore(node.root, ['latest', '--into', join(node.root, 'into')], inheritEnv(node));
+    assert.equal(assertCommandEnded(into, 0).stderr, '');
     await restorePaused(node, 'latest', '--yes');
     assert.equal(await readKey(node), 'old');
+  });
+
+  test('a reinstalled node sends the restore to a node that then takes its own backup', async () => {
+    await using cluster = await startFakeCluster(3);
+    const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+    for (const { name } of cluster.nodes) await first.etcdctl('put', `/registry/minions/${name}`, 'node');
+    await first.etcdctl('put', KEY, 'older');
+    const older = await runOn(second);
+    await first.etcdctl('put', KEY, 'last night');
+    await runOn(first);
+    await rm(getStore(first), { recursive: true });
+    await first.etcdctl('del', '/registry/minions/cp-1');
+    await first.etcdctl('put', '/registry/minions/cp-1', 'node');
+
+    assertMentions(await failOn(first, 5, 'restore-newer-data', 'latest', ...operator.FORCE), 'cp-2', older);
+    assert.equal((await showList(second, '--replace-healthy')).hasDefault, true);
+    await Promise.all([
+      restoreOn(second, 'latest', ...operator.FORCE, '--start'),
+      ...[first, third].map((node) => restoreOn(node, '--join', ...operator.FORCE)),
+    ]);
+    await operator.assertOneCluster(cluster.nodes, 'older');
+  });
+
+  test("after a long outage, latest works if a second store gets all nodes' backups", async () => {
+    await using cluster = await startFakeCluster(3);
+    await using server = await startS3();
+    const [first, second] = [cluster.node(0), cluster.node(1)];
+    const share = join(first.root, 'share');
+    for (const node of [first, second]) {
+      const name = await runOn(node, { BACKUP_COPY_STORE: share });
+      await ageBackup(join(share, 'prod'), name, 9);
+      await age(node, name);
+    }
+    const disk = join(second.root, 'disk');
+    await cp(getStore(second), disk, { recursive: true });
+    const bucket = { BACKUP_COPY_STORE: `s3://${server.bucket}`, ...toCopyEnv(server.env()) };
+    assertCommandEnded(await runCommand(['copy'], { ...buildNodeEnv(second), ...bucket }), 0);
+    await Promise.all(cluster.nodes.map(damage));
+
+    const codes = [];
+    for (const [node, copy] of [
+      [first, { BACKUP_COPY_STORE: share }],
+      [second, { BACKUP_COPY_STORE: share }],
+      [second, bucket],
+      [second, { BACKUP_COPY_STORE: disk }],
+      [second, { BACKUP_COPY_STORE: join(disk, 'not-mounted') }],
+    ] as const) {
+      // Without --yes and a terminal, a restore ends at its prompt.
+      const result = await runRestore(node.root, ['latest', '--root', node.root], {
+        ...inheritEnv(node),
+        ...copy,
+      });
+      codes.push(
+        getPrintedCode(result) === 'restore-newer-data' ? 'refused' : /^BACKUP /m.test(result.stdout),
+      );
+    }
+    assert.deepEqual(codes, [true, true, true, 'refused', 'refused']);
+  });
+
+  test('the advice of a refusal works together with --cluster', async () => {
+    await using cluster = await startFakeCluster(3);
+    const [first, second] = [cluster.node(0), cluster.node(1)];
+    await second.etcdctl('put', KEY, 'old');
+    await runOn(second, { CLUSTER_NAME: 'other' });
+    const older = await runOn(second, { CLUSTER_NAME: 'site' });
+    await runOn(first, { CLUSTER_NAME: 'site' });
+    const flags = ['--cluster', 'site', ...operator.FORCE, '--start'];
+    assertMentions(await failOn(second, 5, 'restore-newer-data', 'latest', ...flags), older);
+    await Promise.all([
+      restoreOn(second, older, ...flags),
+      ...[first, cluster.node(2)].map((node) => restoreOn(node, '--join', ...operator.FORCE)),
+    ]);
+    await operator.assertOneCluster(cluster.nodes, 'old');
   });
 
   test("after a restore has changed the directory's name, the advice on every node leads to the newest backup", async () => {
@@ -257,7 +313,7 @@ describe('after a run has named the odd member', { concurrency: 1 }, () => {
         '--yes',
         '--start',
       );
-      assertMentions(printed, 'majority');
+      assertMentions(printed, 'differed');
       assert.equal(await readKey(cluster.odd), 'now');
     });
 
@@ -268,23 +324,28 @@ describe('after a run has named the odd member', { concurrency: 1 }, () => {
     assert.equal((await showList(cluster.odd)).hasDefault, false);
   });
 
-  test('its higher revision does not keep a good member from being restored', async () => {
+  test('a good member is not proposed either, and its peer with the higher revision must stop first', async () => {
     await using cluster = await startWithOddMember(applyTwice, 0);
     const good = cluster.node(0);
     await good.etcdctl('put', KEY, 'later');
     await cluster.node(1).pause('SIGKILL');
     await stopEtcd(good);
-    await using terminal = await operator.confirmOn(good);
-    await terminal.expectExit(0);
+    const { output, hasDefault } = await showList(good);
+    assert.equal(hasDefault, false);
+    const advised = [...findAdvised(output, '--from-member'), '--yes', '--start'];
+    assertMentions(await failOn(good, 5, 'restore-newer-data', ...advised), cluster.odd.name);
+    await stopEtcd(cluster.odd);
+    await restoreOn(good, ...advised);
     assert.equal(await readKey(good), 'later');
   });
 
-  test('the member that has replaced it is proposed', async () => {
+  test('a member is proposed again once a run has found no difference', async () => {
     await using cluster = await startWithOddMember(applyTwice, 2);
     const { odd, report } = cluster;
     await stopEtcd(odd);
     await restoreOn(odd, ...findAdvised(report.problems.join('\n'), '--join'), '--yes');
     await operator.assertOneCluster(cluster.nodes, 'now');
+    await runOn(cluster.node(0));
     await odd.etcdctl('put', KEY, 'later');
     for (const node of cluster.nodes.slice(0, 2)) await node.pause('SIGKILL');
     await using terminal = await operator.confirmOn(odd);
@@ -293,17 +354,28 @@ describe('after a run has named the odd member', { concurrency: 1 }, () => {
   });
 });
 
-test('the odd member is proposed if the majority seems to have lost its data', async () => {
+test('--from-member refuses a newer peer, although a run has outvoted it', async () => {
   await using cluster = await startFakeCluster(3);
-  const odd = cluster.node(2);
-  await putKeys(odd, 300);
+  const [behind, other, ahead] = [cluster.node(0), cluster.node(1), cluster.node(2)];
+  await applyTwice(toMember(ahead), () => putKeys(ahead, 20));
+  const store = join(behind.root, 'mnt/backups');
+  await backUp(behind, { BACKUP_STORE: store });
+  await other.pause('SIGKILL');
+  await stopEtcd(behind);
+  const args = ['--from-member', '--store', store, '--yes', '--start'];
+  assertMentions(await failOn(behind, 5, 'restore-newer-data', ...args), ahead.name);
+});
+
+test('no member is proposed if the run without a majority was on another node', async () => {
+  await using cluster = await startFakeCluster(3);
+  const [first, odd] = [cluster.node(0), cluster.node(1)];
   await runOn(odd);
   await applyTwice(toMember(odd), () => putKeys(odd, 20));
-  await odd.etcdctl('del', '--prefix', '/key/');
-  await runOn(odd);
-  for (const node of cluster.nodes.slice(0, 2)) await node.pause('SIGKILL');
-  await using terminal = await startInteractiveRestore(odd);
-  await terminal.expect(/Proposed: --from-member/);
+  await damage(cluster.node(2));
+  await runOn(first, { ETCDCTL_DIAL_TIMEOUT: '1s' });
+  await odd.etcdctl('put', KEY, 'later');
+  await first.pause('SIGKILL');
+  assert.equal((await showList(odd)).hasDefault, false);
 });
 
 test('after a run without a majority, a member is taken only with --from-member', async () => {
@@ -321,7 +393,7 @@ test('after a run without a majority, a member is taken only with --from-member'
   assert.equal(await readKey(odd), 'later');
 });
 
-test("a run without a majority no longer counts once another node's run has found one", async () => {
+test("after a run without a majority, latest names another node's newer backup", async () => {
   await using cluster = await startFakeCluster(3);
   const [first, odd, absent] = [cluster.node(0), cluster.node(1), cluster.node(2)];
   await loseWrites(toMember(odd), () => putKeys(odd, 20));
@@ -331,10 +403,6 @@ test("a run without a majority no longer counts once another node's run has foun
   await absent.untilHealthy();
   const newer = await runOn(absent);
   assertMentions(await failOn(first, 5, 'restore-newer-data', 'latest', ...operator.FORCE), newer);
-  await first.etcdctl('put', KEY, 'later');
-  for (const node of [odd, absent]) await node.pause('SIGKILL');
-  await using terminal = await startInteractiveRestore(first);
-  await terminal.expect(/Proposed: --from-member/);
 });
 
 test('a backup from while no majority agreed is restored only by its name, from any store', async () => {
@@ -348,16 +416,11 @@ test('a backup from while no majority agreed is restored only by its name, from 
   await Promise.all([first, odd].map(damage));
 
   assert.equal((await showList(first, '--store', store)).hasDefault, false);
-  const refusal = await failOn(
-    first,
-    5,
-    'restore-newer-data',
-    'latest',
-    '--store',
-    store,
-    '--yes',
-    '--start',
-  );
-  await restorePaused(first, ...findAdvised(refusal, name), '--store', store);
+  for (const selector of [['latest'], ['--before', '2999-01-01']])
+    assertMentions(
+      await failOn(first, 5, 'restore-newer-data', ...selector, '--store', store, '--yes'),
+      name,
+    );
+  await restorePaused(first, name, '--yes', '--start', '--store', store);
   assert.equal(await readKey(first), 'now');
 });

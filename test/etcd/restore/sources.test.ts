@@ -57,7 +57,7 @@ async function zip(...args: string[]): Promise<string> {
 async function fetchFile(path: string, env: Record<string, string> = {}) {
   const input = await readFile(path);
   const context = createContext(env);
-  const snapshot = await findSnapshot(path, context);
+  const snapshot = await findSnapshot({ which: path }, context);
   const bytes = await readFile(await snapshot.fetch(newPath(), signal));
   assert.equal(bytes.length, snapshot.bytes);
   assert.deepEqual(createHash('sha256').update(bytes.subarray(0, -32)).digest(), bytes.subarray(-32));
@@ -114,7 +114,7 @@ describe('restore FILE', () => {
   });
 
   test('restore FILE refuses a database that etcd writes to meanwhile', async () => {
-    const snapshot = await findSnapshot(live, createContext());
+    const snapshot = await findSnapshot({ which: live }, createContext());
     await backedUp.cluster.etcdctl('put', 'meanwhile', 'value');
     await backedUp.cluster.etcdctl('snapshot', 'save', newPath()); // makes etcd commit
     await assert.rejects(snapshot.fetch(newPath(), signal), { errorCode: 'file-unusable' });
@@ -155,7 +155,8 @@ describe('restore FILE', () => {
     const refusals: Record<string, string> = {};
     for (const [title, [path, env]] of Object.entries(cases)) {
       const target = newPath();
-      const fetching = async () => (await findSnapshot(path, createContext(env))).fetch(target, signal);
+      const fetching = async () =>
+        (await findSnapshot({ which: path }, createContext(env))).fetch(target, signal);
       const error: unknown = await fetching().catch((thrown: unknown) => thrown);
       assert.ok(error instanceof Failure, title);
       await assert.rejects(stat(target), { code: 'ENOENT' });
@@ -168,7 +169,10 @@ describe('restore FILE', () => {
 
   test('restore FILE compares the unpacked size with the free space before it writes', async () => {
     await using disk = await mountTmpfs(newPath(), 'size=512k');
-    const snapshot = await findSnapshot(await save(gzipSync(await readFile(saved))), createContext());
+    const snapshot = await findSnapshot(
+      { which: await save(gzipSync(await readFile(saved))) },
+      createContext(),
+    );
     await assert.rejects(snapshot.fetch(join(disk.path, 'snapshot.db'), signal), { errorCode: 'disk-full' });
   });
 });
@@ -197,7 +201,7 @@ describe('the backups of two stores', () => {
       [`${encrypted} copy`, `${plain} both`],
     );
     const snapshot = await findSnapshot(
-      encrypted,
+      { which: encrypted },
       createContext({ ...env, BACKUP_AGE_IDENTITY_FILE: key.file }),
     );
     assert.equal((await stat(await snapshot.fetch(newPath(), signal))).size, listed[0]?.bytes);

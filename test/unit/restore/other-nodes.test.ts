@@ -2,9 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeMissingHistory } from '../../../src/backup/loss/compare.ts';
 import type { BackupFacts, NodeRecord } from '../../../src/backup/loss/formats.ts';
+import { readRecorded } from '../../../src/backup/loss/nodes.ts';
+import type { RangeResult } from '../../../src/etcd/client/keys.ts';
 import { formatJoinCommand } from '../../../src/etcd/join-command.ts';
-import { explainNewerBackup, listOddMembers, type NodeView } from '../../../src/repository/other-nodes.ts';
+import { explainNewerBackup } from '../../../src/repository/doubt.ts';
 import { findLostWrites } from '../../../src/restore/plan/source.ts';
+import { listOddMembers } from '../../../src/run/turns.ts';
 import { fake, NOW } from './facts.ts';
 
 function takeAt(hoursAgo: number, node: string, fields: Partial<BackupFacts> = {}): BackupFacts {
@@ -15,12 +18,14 @@ function takeAt(hoursAgo: number, node: string, fields: Partial<BackupFacts> = {
     node,
     cluster: { name: 'prod', id: '1' },
     revision: 100,
+    raftAppliedIndex: 100,
+    keys: 1,
     ...fields,
   });
 }
 
 const toRecord = (newest: BackupFacts, losses: NodeRecord['losses'] = []) =>
-  fake<NodeRecord>({ newest, losses });
+  fake<NodeRecord>({ format: 1, newest, first: newest, losses });
 const [OLD, FRESH] = [takeAt(216, 'cp-2'), takeAt(10, 'cp-2')];
 const ELSEWHERE = takeAt(5, 'cp-1');
 const LATEST = takeAt(1, 'cp-3');
@@ -28,9 +33,20 @@ const loss = (state: 'open' | 'ended', { name, node } = OLD, { startedAt } = ELS
   fake<NodeRecord['losses'][0]>({ backup: name, node: String(node), state, noticedAt: startedAt }),
 ];
 
-const VIEWS: Record<string, [Partial<NodeView>, 'cp-1' | 'unknown' | undefined]> = {
+const hoursAgo = (hours: number): Date => new Date(NOW.getTime() - hours * 3_600_000);
+
+interface View {
+  newest?: { facts: BackupFacts; overdueAfterMs?: number } | undefined;
+  records?: NodeRecord[];
+  before?: Date;
+  /** The revision at which each Node was created. The backups have revision 100. */
+  nodes?: Record<string, number>;
+}
+
+const REINSTALLED = { 'cp-1': 101, 'cp-2': 1 };
+
+const VIEWS: Record<string, [View, 'cp-1' | 'unknown' | undefined]> = {
   'etcd is down, and the backup is overdue': [{}, 'unknown'],
-  'the same with a single member': [{ hasPeers: false }, undefined],
   'the same with a monthly schedule': [
     { newest: { facts: OLD, overdueAfterMs: 800 * 3_600_000 } },
     undefined,
@@ -68,12 +84,64 @@ const VIEWS: Record<string, [Partial<NodeView>, 'cp-1' | 'unknown' | undefined]>
     undefined,
   ],
   'that loss was released': [{ records: [toRecord(ELSEWHERE, loss('ended'))] }, 'cp-1'],
+  'its Node is older than it': [
+    { records: [toRecord(ELSEWHERE)], nodes: { 'cp-1': 100, 'cp-2': 1 } },
+    'cp-1',
+  ],
+  'its node was reinstalled': [
+    { records: [toRecord(OLD), toRecord(ELSEWHERE)], nodes: REINSTALLED },
+    undefined,
+  ],
+  'the node with the last one before a loss was reinstalled': [
+    { records: [toRecord(ELSEWHERE), toRecord(LATEST, loss('open', ELSEWHERE, LATEST))], nodes: REINSTALLED },
+    undefined,
+  ],
+  'all Nodes were deleted': [{ records: [toRecord(OLD), toRecord(ELSEWHERE)], nodes: {} }, 'cp-1'],
+  'it is from before the given time': [{ records: [toRecord(ELSEWHERE)], before: NOW }, 'cp-1'],
+  "this node's was current at the given time": [
+    { records: [toRecord(ELSEWHERE)], before: hoursAgo(200) },
+    undefined,
+  ],
+  'the same without etcd': [{ before: hoursAgo(200) }, undefined],
+  "this node's was overdue at the given time": [
+    { records: [toRecord(ELSEWHERE)], before: hoursAgo(30) },
+    'unknown',
+  ],
+  'the same, but only this node had runs since': [
+    { records: [toRecord(FRESH)], before: hoursAgo(30) },
+    undefined,
+  ],
+  'the given time is next year': [{ newest: { facts: FRESH }, before: hoursAgo(-8760) }, undefined],
+  'the last one before a loss is from after the given time': [
+    { records: [toRecord(LATEST, loss('open', ELSEWHERE, LATEST))], before: hoursAgo(200) },
+    undefined,
+  ],
 };
 
 for (const [name, [view, expected]] of Object.entries(VIEWS))
-  test(`a newer backup on another node: ${name}`, () => {
-    const usual = { newest: { facts: OLD }, records: [], node: undefined, hasPeers: true, now: NOW };
-    const doubt = explainNewerBackup({ ...usual, ...view });
+  test(`a newer backup on another node: ${name}`, async () => {
+    const { newest, records = [], nodes = {}, before } = { newest: { facts: OLD }, ...view };
+    const read = async ({
+      key,
+      range_end: end,
+    }: {
+      key?: Buffer | undefined;
+      range_end?: Buffer | undefined;
+    }) => {
+      const created = nodes[String(key).replace('/registry/minions/', '')];
+      const stored = records.map((record, at) => ({
+        key: Buffer.from(`${String(key)}${at}`),
+        value: Buffer.from(JSON.stringify(record)),
+      }));
+      const kvs = end ? stored : created ? [{ create_revision: String(created) }] : [];
+      return fake<RangeResult>({ kvs: kvs.map((one) => fake(one)) });
+    };
+    const recorded = await readRecorded(read, OLD.cluster, {
+      node: 'cp-2',
+      objectPrefix: '/registry/',
+      now: NOW,
+    });
+    const doubt = explainNewerBackup(newest && { ...newest.facts, ...newest }, recorded, NOW, before)?.text;
     assert.equal(doubt && (doubt.includes(ELSEWHERE.name) ? 'cp-1' : 'unknown'), expected);
   });
 
@@ -135,9 +203,14 @@ test('the printed join has only a host that is safe to paste', () => {
 });
 
 function isDamaged(memberId: string, oddMembers?: string[]): boolean {
-  const facts = takeAt(1, 'cp-1', oddMembers && { oddMembers });
+  const facts = takeAt(1, 'cp-1', {
+    memberId: '1',
+    raftAppliedIndex: 10,
+    revision: 8,
+    ...(oddMembers && { oddMembers }),
+  });
   const own = { clusterId: 'a', memberId, appliedIndex: 20, revision: 5 };
-  const backup = { clusterId: 'a', memberId: '1', appliedIndex: 10, revision: 8, facts };
+  const backup = { clusterId: 'a', facts };
   return findLostWrites(fake(own), [fake(backup)]) !== undefined;
 }
 

@@ -117,6 +117,7 @@ const STRUCTURE: Structure = {
   compactRevision: -1,
   consistentIndex: 1,
   leases: { count: 0, bytes: 0 },
+  memberCount: 0,
   memberIds: [],
   leaves: new Uint32Array(),
   leafPages: 0,
