@@ -24,15 +24,22 @@ export async function findLastRescue(
   records: readonly NodeRecord[],
   { since, now }: { since: number; now: number },
 ): Promise<Rescue | undefined> {
-  const rescues = records.flatMap(({ rescue }) => rescue ?? []);
+  let own: Rescue | undefined;
   const recent = entries.filter((entry) => isComplete(entry) && entry.at.getTime() >= since);
   for await (const one of validateNewestFirst(repository, recent, now)) {
-    const own = one.ok ? toRescue(one.manifest) : undefined;
-    if (own === undefined) continue;
-    rescues.push(own);
-    break;
+    own = one.ok ? toRescue(one.manifest) : undefined;
+    if (own) break;
   }
-  return rescues
+  return selectLastRescue(own, records, { since, now });
+}
+
+/** Selects the newest rescue after `since` from this store's last one and those of the nodes. */
+export function selectLastRescue(
+  own: Rescue | undefined,
+  records: readonly NodeRecord[],
+  { since, now }: { since: number; now: number },
+): Rescue | undefined {
+  return [...records.flatMap(({ rescue }) => rescue ?? []), ...(own ? [own] : [])]
     .filter((one) => getStartTime(one) >= since && !isAhead({ at: new Date(one.startedAt) }, now))
     .toSorted((a, b) => getStartTime(b) - getStartTime(a))[0];
 }

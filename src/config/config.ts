@@ -13,18 +13,7 @@ import { SCHEMES } from './stores/store.ts';
 import { checkUnknownVariables } from './near-misses.ts';
 
 /** The configuration of a run. Names that end in `Ms` are milliseconds, those that end in `Bytes` are bytes. */
-export type Config = ReturnType<typeof readAll> & {
-  compaction: {
-    /** Whether the guard has found that history is about to fill etcd. The run then keeps the windows of NOSPACE. */
-    isWriteLoop?: boolean;
-  };
-  defrag: {
-    /** GUARD_QUOTA_USAGE, if the guard has started the run and that threshold is the lower one. */
-    rescueUsage?: number;
-    /** Why the guard leaves the defragmentation out of this run, unless it finds NOSPACE. */
-    withheldFor?: 'steady-file' | 'write-loop' | undefined;
-  };
-};
+export type Config = ReturnType<typeof readAll>;
 
 /** What a run needs to report how it ended, even if the rest of its configuration is wrong. */
 type ReportingConfig = ReturnType<typeof readReporting>;

@@ -4,34 +4,18 @@ import { type Diagnostic, EXIT, withCode } from '../errors.ts';
 import { isAtNoSpace } from '../etcd/alarms.ts';
 import type { RoleLock } from '../etcd/lock/role-lock.ts';
 import type { Logger } from '../log.ts';
-import { allowsShortening } from '../run/plan/compact.ts';
-import { findFullestMember, formatQuotaUsage, type FullestMember } from '../run/plan/quota.ts';
+import type { Orders } from '../run/plan/decision.ts';
+import { findFullestMember, formatQuotaUsage } from '../run/plan/quota.ts';
 import type { Report } from '../run/report.ts';
 import { toResourcePath } from '../util/etcd-keys.ts';
-import { formatDuration } from '../util/format.ts';
-import {
-  canStopLoopLater,
-  computeLead,
-  findAssessmentLimit,
-  findGrownUsage,
-  findRecentOutage,
-  hasRefilled,
-  isAboutToFill,
-  mayAssess,
-  mayRunUrgently,
-} from './decide/next.ts';
+import type { Action, Observed, Observers } from './decide/action.ts';
+import { decide } from './decide/decide.ts';
+import { findAssessmentLimit, findRecentOutage } from './decide/next.ts';
+import { toGuardPolicy, toSizes } from './decide/rescue.ts';
 import type { GuardState } from './decide/state.ts';
-import { decideOnProbe, type ProbeDecision, toLoopConfig, toRescueConfig, toSizes } from './decide/rescue.ts';
-import {
-  createNotice,
-  type RescueStart,
-  toPauseNotice,
-  toRescueNotice,
-  toStillFullNotice,
-  toWarningNotice,
-} from './notify/notices.ts';
-import { type ClusterProbe, findEmptyPrefixes, probeCluster, readModRevision } from './observe/probe.ts';
-import type { CheckResult, LogFinding, ProbedResult, ProbeFacts } from './result.ts';
+import * as notices from './notify/notices.ts';
+import { findEmptyPrefixes, probeCluster, readModRevision } from './observe/probe.ts';
+import type { CheckResult, ClusterProbe, LogFinding, ProbedResult, ProbeFacts } from './result.ts';
 
 /** A configuration without problems. */
 type Ready = Extract<Configuration, { ok: true }>;
@@ -49,18 +33,16 @@ interface CheckOptions {
   logWarning: (warning: Diagnostic) => void;
 }
 
-interface Probed extends CheckOptions {
-  probe: ClusterProbe;
-  facts: ProbeFacts;
-}
+type Check = CheckOptions & { configuration: Ready };
+type Decided = Exclude<Action, { name: 'observe' }>;
 
 const QUIET: CheckResult = { kind: 'quiet', exitCode: EXIT.ok };
 /** The exit code is that of the run that could not help. */
 const STILL_FULL: CheckResult = { kind: 'still-full', exitCode: EXIT.partial };
 
 /**
- * Probes the cluster once, and acts on the result. Most checks end after the first decision, and cost little: the code for everything else is
- * loaded only then.
+ * Probes the cluster once, and carries out what `decide` says. Most checks end after the first decision, and cost little: the
+ * code for everything else is loaded only then.
  * @throws Failure `unreachable`, `configuration`; EtcdError
  */
 export async function checkAndAct(given: Ready, options: CheckOptions): Promise<ProbedResult> {
@@ -75,20 +57,52 @@ export async function checkAndAct(given: Ready, options: CheckOptions): Promise<
   const warning = isRepeat ? undefined : await checkExpendable(config, probe, signal);
   if (warning !== undefined) options.logWarning(warning);
   const warnings = [...config.warnings, ...(warning === undefined ? [] : [warning])];
-  const configuration = { ...given, config: toRescueConfig({ ...config, warnings }) };
-  const decision = decideOnProbe(probe, config);
+  const check = { ...options, configuration: { ...given, config: { ...config, warnings } } };
   const sizes = toSizes(probe, config, at);
+  const fullest = findFullestMember(probe, config);
   const facts: ProbeFacts = {
     ...sizes,
     clusterId: probe.clusterId,
     revision: Math.max(...probe.members.map(({ status }) => status?.revision ?? 0)),
-    quotaBytes: findFullestMember(probe, config)?.quotaBytes ?? 0,
+    quotaBytes: fullest?.quotaBytes ?? 0,
     isAtNoSpace: isAtNoSpace(probe),
     isNearlyFull: isAtNoSpace(probe) || (!!sizes.usage && sizes.usage >= config.guard.quotaUsage),
-    isBusy: decision.kind === 'busy',
+    isBusy: probe.lock !== undefined,
     blocksJobs: await blocksJobs(config, probe, options),
   };
-  return { ...(await act(decision, configuration, { ...options, probe, facts })), probe: facts };
+  const first = { probe, facts, fullest, everyMs: options.everyMs, now: performance.now(), date: new Date() };
+  const { action, seen } = await observeUntilDecided(first, check);
+  return { ...(await act(action, seen, check)), probe: facts };
+}
+
+async function observeUntilDecided(seen: Observed, { state, context, log, configuration }: Check) {
+  const situation = { state, seen, policy: toGuardPolicy(configuration.config) };
+  using stack = new DisposableStack();
+  let { signal } = context;
+  const observers: Observers = {
+    async isLoopConfirmed() {
+      const { confirmWriteLoop } = await import('./observe/write-loop.ts');
+      return { isLoopConfirmed: await confirmWriteLoop(situation, context.signal) };
+    },
+    async assessment() {
+      const { assess } = await import('./observe/assess.ts');
+      const limitMs = findAssessmentLimit(situation);
+      if (limitMs !== undefined) signal = AbortSignal.any([signal, AbortSignal.timeout(limitMs)]);
+      return assess(situation, { log, signal, stack });
+    },
+  };
+  for (;;) {
+    const action = decide(situation);
+    if (action.name !== 'observe') return { action, seen: situation.seen };
+    const observe = observers[action.what];
+    if (observe === undefined) throw new Error(`${action.what} cannot be observed yet`);
+    const { next, ...found } = await observe().catch((error: unknown) => {
+      if (!signal.aborted || context.signal.aborted) throw error;
+      return { isLate: true, next: {} } as const;
+    });
+    Object.assign(observers, next);
+    situation.seen = { ...situation.seen, ...found, now: performance.now() };
+  }
 }
 
 /** Without their leaders, no Job starts. Each renews a Lease of this name every two seconds, unless it needs no election. */
@@ -128,161 +142,91 @@ async function checkExpendable(
   );
 }
 
-async function act(decision: ProbeDecision, configuration: Ready, options: Probed): Promise<CheckResult> {
-  const { logFinding } = options;
-  switch (decision.kind) {
-    case 'busy':
-      logFinding('info', 'another run is at work', decision.reason);
-      return QUIET;
-    case 'quiet':
-      logFinding('info', 'no run is needed', decision.reason);
-      return QUIET;
-    case 'unknown-quota': {
-      logFinding('warn', 'how full the databases are is not known', decision.reason);
-      const problem = withCode(
-        'quota-unknown',
-        `The guard does not know how full etcd is: ${decision.reason}`,
-      );
-      const notice = createNotice(
-        'unknown-quota',
-        problem,
-        'Set QUOTA_BYTES (etcd.quotaBytes in the chart).',
-      );
-      return { kind: 'unknown-quota', exitCode: EXIT.ok, notice };
-    }
-    case 'full':
-      return actAtNoSpace(decision.reason, configuration, options);
-    case 'assess':
-      return (
-        (await stopWriteLoop(decision.fullest, configuration, options)) ??
-        actNearQuota(decision.fullest, configuration, options)
-      );
-  }
-}
-
-/** Removes now what a rescue would remove at NOSPACE. @returns undefined unless history is about to fill etcd */
-async function stopWriteLoop(
-  fullest: FullestMember,
-  configuration: Ready,
-  options: Probed,
-): Promise<CheckResult | undefined> {
-  const { state, probe, facts, everyMs, context } = options;
-  const config = toLoopConfig(configuration.config, probe);
-  if (!isAboutToFill(state, facts, everyMs) || !allowsShortening(config)) return undefined;
-  const leadMs = computeLead(state, facts, everyMs);
-  const { confirmWriteLoop } = await import('./observe/write-loop.ts');
-  if (!(await confirmWriteLoop(config, leadMs, context.signal))) return undefined;
-  const reason = `${formatQuotaUsage(fullest)}, and history would fill it within ${formatDuration(leadMs / 1000)}`;
-  const report = await rescue({ ...configuration, config }, options, reason);
-  return { ...(await toOutcome('run', report, config, fullest)), isAfterLoop: true };
-}
-
-async function actNearQuota(
-  fullest: FullestMember,
-  configuration: Ready,
-  options: Probed,
-): Promise<CheckResult> {
-  const { config } = configuration;
-  const { state, facts, context, log, logFinding } = options;
-  if (!mayAssess(state, fullest.usage, config, performance.now()) && !hasRefilled(state, facts, config))
-    return QUIET;
-  const { assessRescue } = await import('./observe/assess.ts');
-  const seen = {
-    fullest,
-    grownUsage: findGrownUsage(state, fullest.usage),
-    probes: [state.probe ?? facts, facts],
-    canStopLoop:
-      config.compaction.enabled &&
-      allowsShortening(config) &&
-      canStopLoopLater(state, facts, options.everyMs),
-  };
-  const limitMs = seen.canStopLoop ? findAssessmentLimit(state, facts, options.everyMs) : Infinity;
-  const limit = AbortSignal.any(limitMs < Infinity ? [AbortSignal.timeout(limitMs)] : []);
-  const signal = AbortSignal.any([context.signal, limit]);
-  const assessment = await assessRescue(config, seen, log, signal).catch((error: unknown) => {
-    if (!limit.aborted || context.signal.aborted) throw error;
-  });
-  if (assessment === undefined) return QUIET; // the next probe is due
-  const { kind, reason, reassessUsage, backupSpeed, isAfterLoop, ...found } = assessment;
-  if (kind === 'run' || kind === 'compact') {
-    const chosen = { ...config, defrag: { ...config.defrag, withheldFor: found.withheldFor } };
-    const report = await rescue({ ...configuration, config: chosen }, options, reason);
-    return { ...(await toOutcome('run', report, chosen, fullest)), reassessUsage, backupSpeed };
-  }
-  if (kind === 'quiet') {
-    logFinding('info', 'no run is needed', reason);
+async function act(action: Decided, seen: Observed, check: Check): Promise<CheckResult> {
+  const { logFinding, log, configuration } = check;
+  const { facts, assessment } = seen;
+  if (action.name === 'leave') {
+    if (action.finding) logFinding('info', action.finding.message, action.finding.reason);
     return QUIET;
   }
-  if (kind === 'pause') {
-    logFinding('info', found.withheldFor ? 'a run has to wait' : 'no second run so soon', reason);
-    // Without growth, the message of the last rescue has said it all. A write loop grows the file during that rescue.
-    const hasGrown = !isAfterLoop && fullest.usage >= (seen.grownUsage ?? Infinity);
-    return {
-      kind: 'assessed',
-      exitCode: EXIT.ok,
-      backupSpeed,
-      isAfterLoop,
-      isWaiting: found.withheldFor === 'write-loop',
-      ...(hasGrown && { notice: toPauseNotice(reason, config) }),
-    };
+  const { reassessUsage, loop } = action;
+  const learned = { reassessUsage, loop, backupSpeed: assessment?.backupSpeed };
+  if (action.name === 'warn') return { ...warn(action, seen, check), ...learned };
+  if (action.name !== 'wait') {
+    if (facts.isAtNoSpace) return rescueAtNoSpace(action, check);
+    const report = await rescue(action, check);
+    const kind = action.name === 'compact' && report.exitCode === EXIT.ok ? 'compaction' : 'run';
+    const start = { usage: facts.usage ?? 0, stopsLoop: action.orders.stopsLoop };
+    return { ...(await toOutcome(kind, report, check, start)), ...learned };
   }
-  const notice = toWarningNotice({ reason, ...found }, fullest, config);
-  return { kind: 'assessed', exitCode: EXIT.ok, reassessUsage, backupSpeed, warning: found.warning, notice };
+
+  const { message = 'a run has to wait', isPosted } = action;
+  if (assessment === undefined) {
+    log.debug({ reason: action.reason }, message);
+    return facts.isAtNoSpace ? STILL_FULL : QUIET;
+  }
+  const reason = `${formatQuotaUsage(assessment.fullest)}; ${action.reason}`;
+  logFinding('info', message, reason);
+  const notice = isPosted && notices.toPauseNotice(reason, configuration.config);
+  return { kind: 'assessed', exitCode: EXIT.ok, ...learned, ...(notice && { notice }) };
 }
 
-async function actAtNoSpace(
-  reason: string,
-  configuration: Ready,
-  options: CheckOptions,
-): Promise<CheckResult> {
+function warn(
+  action: Action & { name: 'warn' },
+  { facts, fullest, cause }: Observed,
+  check: Check,
+): CheckResult {
+  if (fullest === undefined || cause === undefined) {
+    check.logFinding('warn', 'how full the databases are is not known', action.reason);
+    return { kind: 'unknown-quota', exitCode: EXIT.ok, notice: notices.toUnknownQuotaNotice(action.reason) };
+  }
+  const { nextStep, lacksGain } = action;
+  const reason = `${formatQuotaUsage(fullest)}; ${action.reason}`;
+  const { isWriteLoop: _, ...fields } = cause;
+  const verdict = lacksGain ? 'a run would not help' : 'the guard starts no run';
+  check.log.warn({ reason, ...fields, nextStep }, `a database is nearly full, and ${verdict}`);
+  const warning = { member: fullest.member.name || fullest.member.id, usage: fullest.usage, ...cause };
+  const notice = notices.toWarningNotice({ ...action, reason }, cause, facts, check.configuration.config);
+  return { kind: 'assessed', exitCode: EXIT.ok, warning, notice };
+}
+
+type Rescue = { reason: string; orders: Orders };
+
+async function rescueAtNoSpace(action: Rescue, check: Check): Promise<CheckResult> {
+  const { configuration, context, log, logFinding } = check;
   const { config } = configuration;
-  const { context, log, logFinding } = options;
-  if (!mayRunUrgently(options.state, performance.now())) return STILL_FULL;
-  if (config.dryRun)
-    return toOutcome('run', await rescue(configuration, options, reason), config, { isNewOutage: false });
+  if (config.dryRun) return toOutcome('run', await rescue(action, check), check, { isNewOutage: false });
   const { rescueFullCluster } = await import('./nospace.ts');
-  const result = await rescueFullCluster(config, { ...context, log }, (lock) =>
-    rescue(configuration, options, reason, lock),
+  const result = await rescueFullCluster(toGuardPolicy(config), { ...context, log }, (lock) =>
+    rescue(action, check, lock),
   );
-  if (result.kind === 'ran') return toOutcome('run-at-nospace', result.report, config, result);
+  if (result.kind === 'ran') return toOutcome('run-at-nospace', result.report, check, result);
   if (result.kind === 'busy') {
     logFinding('info', 'another run is at work', result.reason);
     return QUIET;
   }
-  const notice = toStillFullNotice(result, config);
+  const notice = notices.toStillFullNotice(result, config);
   logFinding('warn', 'etcd is full, and another run would not help', `${result.reason}. ${notice.nextStep}`);
   return { ...STILL_FULL, notice };
 }
 
 /** Starts a run like a scheduled one, with its own report. */
-async function rescue(
-  configuration: Ready,
-  { context, log, state }: CheckOptions,
-  reason: string,
-  roleLock?: RoleLock,
-): Promise<Report> {
+async function rescue({ reason, orders }: Rescue, check: Check, roleLock?: RoleLock): Promise<Report> {
+  const { configuration, context, log, state } = check;
   log.warn({ reason }, 'starting a run');
   const { runAndReport } = await import('../run/execute.ts');
-  return runAndReport(configuration, context, log, {
-    isRescue: true,
-    isGuardLoop: state.mode === 'loop',
-    roleLock,
-  });
+  const origin = { isRescue: true, isGuardLoop: state.mode === 'loop', roleLock };
+  return runAndReport(configuration, context, log, origin, orders);
 }
 
 /** If another run has taken the lock first, that one does the work. */
 async function toOutcome(
-  kind: 'run' | 'run-at-nospace',
+  kind: CheckResult['kind'],
   report: Report,
-  config: Config,
-  start: RescueStart,
+  { configuration }: Check,
+  start: notices.RescueStart,
 ): Promise<CheckResult> {
   if (report.outcome === 'busy') return QUIET;
-  const { exitCode } = report;
-  const isCompaction = config.defrag.withheldFor !== undefined && exitCode === EXIT.ok;
-  return {
-    kind: isCompaction ? 'compaction' : kind,
-    exitCode,
-    notice: await toRescueNotice(report, config, start),
-  };
+  const notice = await notices.toRescueNotice(report, configuration.config, start);
+  return { kind, exitCode: report.exitCode, notice };
 }

@@ -21,8 +21,8 @@ interface GuardArguments {
  * @returns the exit code of the only check, of the stay, or of the signal
  */
 export async function runGuard(args: GuardArguments, given: CommandContext): Promise<number> {
-  const { stayMs = Infinity, job } = args;
-  const everyMs = Math.min(args.everyMs ?? STAY_EVERY_MS, stayMs);
+  const { stayMs, job } = args;
+  const everyMs = Math.min(args.everyMs ?? STAY_EVERY_MS, ...(stayMs === undefined ? [] : [stayMs]));
   const { signal } = given;
   // A rescue copies nothing, so a mistake in the settings of the second store must not prevent it.
   const env = Object.fromEntries(
@@ -33,7 +33,9 @@ export async function runGuard(args: GuardArguments, given: CommandContext): Pro
   const log = createLog(configuration.reporting, given);
   const mode = chooseMode(args, configuration);
   const reporter = createReporter(log, { isLoop: mode === 'loop' });
-  let state = createState(mode, stayMs, computeTimeLeft(stayMs, job, new Date()), performance.now());
+  const leftMs = computeTimeLeft(stayMs ?? 0, job, new Date());
+  const stay = { dueAt: performance.now() + leftMs, periodMs: stayMs ?? 0 };
+  let state = createState(mode, mode === 'stay' ? stay : undefined);
   if (mode === 'loop') log.info({ everyMs }, 'looking until a signal comes');
 
   while (!signal.aborted) {
@@ -42,7 +44,7 @@ export async function runGuard(args: GuardArguments, given: CommandContext): Pro
     try {
       if (!configuration.ok) throw configuration.error;
       const result = await checkAndAct(configuration, { ...reporter, context, log, job, state, everyMs });
-      state = recordCheck(state, result, configuration.config.guard.minPauseMs, performance.now());
+      state = recordCheck(state, result, configuration.config.guard, performance.now());
       await reporter.reportCheck(result, configuration, context);
     } catch (error) {
       const hasBegun = mode === 'stay' && state.probe !== undefined;
@@ -55,11 +57,11 @@ export async function runGuard(args: GuardArguments, given: CommandContext): Pro
       state = recordError(state);
     }
     const now = performance.now();
-    if (mode === 'once' || (mode === 'stay' && !mustStay(state, now))) return getExitCode(state);
+    if (!mustStay(state, now)) return getExitCode(state);
     if (mode === 'stay' && state.isWatching && !wasWatching)
       log.info({ everyMs }, 'watching until the next check is due');
-    const from = mode === 'loop' ? now : Math.max(startedAt, state.probe?.at ?? 0);
-    const pauseMs = Math.max(0, Math.ceil(Math.min(from + everyMs, findProbeDeadline(state, everyMs)) - now));
+    const usual = everyMs + (mode === 'loop' ? now : Math.max(startedAt, state.probe?.at ?? 0));
+    const pauseMs = Math.max(0, Math.ceil(Math.min(usual, findProbeDeadline(state, everyMs) ?? usual) - now));
     const isLasting = mode === 'loop' || state.isWatching; // the second probe of a quiet etcd stays cheap
     // By itself V8 waits until there are hundreds of MiB, which is too much for a small process that runs for months.
     if (isLasting) collectGarbage();

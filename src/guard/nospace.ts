@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import type { Config } from '../config/config.ts';
 import { EXIT, formatError, isBug, isFailure } from '../errors.ts';
 import { isAtNoSpace } from '../etcd/alarms.ts';
 import { readDataChange } from '../etcd/client/keys.ts';
@@ -17,6 +16,7 @@ import { getQuota, isTooFullToDisarm, MAX_USAGE } from '../run/plan/quota.ts';
 import type { StepName, StepStatus } from '../run/plan/steps.ts';
 import type { Report } from '../run/report.ts';
 import { formatDuration, formatMebibytes } from '../util/format.ts';
+import type { GuardPolicy } from './decide/rescue.ts';
 
 // At NOSPACE every node may have a guard, and each check may be a new process. So the lock, and the record of a run that could
 // not help, are kept in etcd.
@@ -33,7 +33,7 @@ type NoSpaceResult =
  * @throws Failure `unreachable`, `configuration`; EtcdError
  */
 export async function rescueFullCluster(
-  config: Config,
+  config: GuardPolicy,
   context: Context,
   run: (lock: RoleLock) => Promise<Report>,
 ): Promise<NoSpaceResult> {
@@ -66,7 +66,7 @@ export async function rescueFullCluster(
   }
 }
 
-const readStatus = (client: ClusterClient, config: Config): Promise<ClusterStatus> =>
+const readStatus = (client: ClusterClient, config: GuardPolicy): Promise<ClusterStatus> =>
   inspect(client, { consistencyCheck: false, dataDir: config.etcd.dataDir });
 
 const readClock = (): number => Math.floor(new Date().getTime() / 1000);
@@ -74,7 +74,7 @@ const readClock = (): number => Math.floor(new Date().getTime() / 1000);
 async function decideOnCluster(
   client: ClusterClient,
   cluster: ClusterStatus,
-  config: Config,
+  config: GuardPolicy,
 ): Promise<RepeatDecision | { kind: 'busy'; reason: string }> {
   if (!isAtNoSpace(cluster)) return { kind: 'busy', reason: 'NOSPACE was disarmed meanwhile' };
   const fingerprint = fingerprintCluster(cluster, config);
@@ -103,7 +103,7 @@ const MAX_PAUSES = 5;
 /** Records a run that has left NOSPACE on. A run that failed before it had a backup is not recorded: another node's may work. */
 async function recordPause(
   client: ClusterClient,
-  config: Config,
+  config: GuardPolicy,
   { exitCode, steps }: Report,
   { revision, attempts }: Pick<RescuePause, 'revision' | 'attempts'>,
 ): Promise<void> {
@@ -154,7 +154,7 @@ function parsePause(text: string): RescuePause | undefined {
 const toStatus = (decision: Decision): StepStatus => (decision.do ? 'done' : decision.status);
 
 /** A hash of everything except the data that decides what a run can do: alarms, members, quotas, settings and the plan. */
-function fingerprintCluster(cluster: ClusterStatus, config: Config): string {
+function fingerprintCluster(cluster: ClusterStatus, config: GuardPolicy): string {
   const { steps, members, window } = createPlan(cluster, config);
   const facts = [
     [...new Set(cluster.alarms.map(({ type }) => type))].toSorted(),
@@ -183,7 +183,7 @@ function fingerprintCluster(cluster: ClusterStatus, config: Config): string {
 }
 
 /** How many bytes the largest file has to lose before NOSPACE is disarmed; 0 if none has to, or if no quota is known. */
-function findMissingBytes(cluster: ClusterStatus, config: Config): number {
+function findMissingBytes(cluster: ClusterStatus, config: GuardPolicy): number {
   const missing = getVoters(cluster).map((member) => {
     const quota = getQuota(member, cluster, config);
     return quota.kind === 'known' ? (member.status?.dbSize ?? 0) - MAX_USAGE * quota.bytes : 0;
@@ -195,7 +195,7 @@ function findMissingBytes(cluster: ClusterStatus, config: Config): number {
 function isFinalResult(
   steps: Record<StepName, { status: StepStatus }>,
   cluster: ClusterStatus,
-  config: Config,
+  config: GuardPolicy,
 ): boolean {
   const plan = createPlan(cluster, config);
   const isExpected = (step: 'compact' | 'defragment' | 'disarm', isRefusalPlanned = false): boolean => {
@@ -215,7 +215,7 @@ function isFinalResult(
  * How many deleted bytes are worth a run at once. Half of what is missing, because data can take twice its size in the file.
  * If that is unknown, 1 % of the file.
  */
-function findNotableBytes(cluster: ClusterStatus, config: Config): number {
+function findNotableBytes(cluster: ClusterStatus, config: GuardPolicy): number {
   const largest = Math.max(...getVoters(cluster).map(({ status }) => status?.dbSize ?? 0));
   return findMissingBytes(cluster, config) / 2 || largest / 100;
 }

@@ -1,5 +1,4 @@
 import type { OwnRepository } from '../backup/validate.ts';
-import type { Config } from '../config/config.ts';
 import type { InspectedStatus } from '../etcd/alarms.ts';
 import type { Comparison } from '../etcd/cluster/consistency.ts';
 import type { ClusterClient } from '../etcd/cluster/discover.ts';
@@ -7,6 +6,7 @@ import type { Lock } from '../etcd/lock/lock.ts';
 import type { RoleLock } from '../etcd/lock/role-lock.ts';
 import type { Log } from '../log.ts';
 import type { Store } from '../storage/store.ts';
+import type { RunConfig } from './plan/decision.ts';
 import type { Plan } from './plan/plan.ts';
 import type { RunRecorder } from './recorder.ts';
 
@@ -40,7 +40,7 @@ interface CurrentPlan {
 
 /** What the steps after the lock share. */
 export interface Run extends RunContext, CurrentPlan {
-  config: Config;
+  config: RunConfig;
   client: ClusterClient;
   clusterName: string;
   lock: Lock;

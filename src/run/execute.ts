@@ -15,6 +15,7 @@ import { createMonotonicClock, withAbort } from '../util/async.ts';
 import type { RunContext } from './context.ts';
 import { BACKUP_METRICS, RUN_METRICS } from './metrics.ts';
 import { toHeartbeat, toNotification, writeTerminationMessage } from './notification.ts';
+import type { Orders } from './plan/decision.ts';
 import { RunRecorder } from './recorder.ts';
 import { buildReport, type Report } from './report.ts';
 import { runJob } from './run.ts';
@@ -50,6 +51,7 @@ export async function runAndReport(
   context: CommandContext,
   log: Logger,
   origin: Origin,
+  orders?: Orders,
 ): Promise<Report> {
   const { version, holder, signal, redactor } = context;
   const { clusterName, isBackupOnly, logLevel, sinks, terminationLog } = configuration.reporting;
@@ -65,7 +67,7 @@ export async function runAndReport(
   if (clusterName !== undefined) recorder.record({ cluster: { name: clusterName } });
   const stepLog = isBrief ? view.wrapLog(log) : log;
   const runContext = { version, log: stepLog, recorder, signal, holder, redact: redactor.text, ...origin };
-  await runConfigured(configuration, runContext);
+  await runConfigured(configuration, runContext, orders);
 
   const finishedAt = clock();
   const readReport = (): Report => buildReport(recorder.state, finishedAt, redactor.data);
@@ -93,7 +95,11 @@ export async function runAndReport(
   return report;
 }
 
-async function runConfigured(configuration: Configuration, context: RunContext): Promise<void> {
+async function runConfigured(
+  configuration: Configuration,
+  context: RunContext,
+  orders?: Orders,
+): Promise<void> {
   const { version, log, recorder, signal } = context;
   if (!configuration.ok) return recorder.recordConfigError(configuration.error);
   const { dryRun, backup, etcd } = configuration.config;
@@ -103,7 +109,7 @@ async function runConfigured(configuration: Configuration, context: RunContext):
   const [earlierBackups, risk] = await Promise.all([
     backup.enabled ? findEarlierBackups(backup.store, signal) : undefined,
     backup.enabled ? findStoreRisk(backup.store, backup.hostPath, etcd.tls?.cert) : undefined,
-    runJob(configuration.config, context),
+    runJob({ ...configuration.config, orders }, context),
   ]);
   for (const warning of [earlierBackups, risk])
     if (warning !== undefined) recorder.warn(warning.code, warning.message);

@@ -1,10 +1,9 @@
-import type { Config } from '../config/config.ts';
 import type { ClusterStatus } from '../etcd/types.ts';
 import { formatPercent } from '../util/format.ts';
 import type { RunContext } from './context.ts';
 import { isStopped } from './facts.ts';
 import { adviseOnRecentDeletion, explainDeletion, listSettingAdvice } from './plan/advice.ts';
-import { WITHHELD } from './plan/defragment.ts';
+import type { RunConfig } from './plan/decision.ts';
 import {
   adviseOnQuota,
   findFullestMember,
@@ -34,7 +33,7 @@ const adviseOnOldValues = ({ compactRevKey }: ClusterStatus): string =>
     : 'start a run with COMPACTION_RETENTION=0';
 
 /** Warns of a file that stays nearly full, unless a step has done so. Call this after the final sizes were recorded. */
-export function warnIfStillFull(config: Config, { recorder }: RunContext): void {
+export function warnIfStillFull(config: RunConfig, { recorder }: RunContext): void {
   const { clusterStatus, membersAfter: members, ended, steps, usage, warnings } = recorder.state;
   if (config.isBackupOnly || !clusterStatus || !members) return;
   if (warnings.some(({ code }) => code === 'quota-nearly-full')) return;
@@ -48,15 +47,15 @@ export function warnIfStillFull(config: Config, { recorder }: RunContext): void 
     recorder.warn('quota-nearly-full', `${problem}. ${advice}`);
   const stillFull = `etcd is still nearly full: ${formatQuotaUsage(fullest)}${threshold}`;
   if (isUnfinished(ended, steps)) return warn(stillFull, "Follow the advice of this run's error first");
-  if (config.defrag.withheldFor && steps.disarm?.status === 'skipped')
+  if (config.orders?.noDefrag && steps.disarm?.status === 'skipped')
     return warn(
-      `${WITHHELD[config.defrag.withheldFor]}: ${formatQuotaUsage(fullest)}`,
+      `${config.orders.noDefrag}: ${formatQuotaUsage(fullest)}`,
       `See which keys are written most with ${formatUsageCommand(config)}, and slow down their clients. If this load is normal, ${adviseOnQuota(config)}`,
     );
   const seeUsage = `See what uses the space with ${formatUsageCommand(config)}`;
   // A lowered threshold is no reason to delete anything, and only the guard's runs defragment from its own.
   const hasRoom = fullest.usage < Math.max(NEARLY_FULL_USAGE, config.defrag.quotaUsage);
-  if (isByGuard && hasRoom && config.defrag.rescueUsage === undefined)
+  if (isByGuard && hasRoom && config.orders?.defragUsage === undefined)
     return warn(stillFull, `${seeUsage}. If this size is normal, raise GUARD_QUOTA_USAGE`);
   const onLiveData = [
     seeUsage,

@@ -1,4 +1,3 @@
-import type { Config } from '../config/config.ts';
 import { openStore } from '../storage/open.ts';
 import { compareBeforeBackup } from './comparison.ts';
 import { followPlan, type Run, type RunContext } from './context.ts';
@@ -7,6 +6,7 @@ import { warnOfGoneNodes } from './gone-nodes.ts';
 import { announceBackup } from './loss.ts';
 import { warnIfStillFull } from './nearly-full.ts';
 import { decideCompactionNow } from './plan/compact.ts';
+import type { RunConfig } from './plan/decision.ts';
 import type { ChangingStep } from './plan/steps.ts';
 import { Planner } from './planner.ts';
 import { previewRun } from './preview.ts';
@@ -24,7 +24,7 @@ import { collectStatistics } from './steps/statistics.ts';
 import { writeMark } from './timeline.ts';
 
 /** Runs the job. Its results and errors go to the recorder. */
-export async function runJob(config: Config, context: RunContext): Promise<void> {
+export async function runJob(config: RunConfig, context: RunContext): Promise<void> {
   const { recorder } = context;
   recorder.recordConfig(config);
   await runWithLock(config, context).catch((error: unknown) => recorder.recordError(error));
@@ -37,7 +37,7 @@ export async function runJob(config: Config, context: RunContext): Promise<void>
 }
 
 /** Inspects, plans and locks the cluster, and runs the other steps. A step that throws ends its pass. */
-async function runWithLock(config: Config, context: RunContext): Promise<void> {
+async function runWithLock(config: RunConfig, context: RunContext): Promise<void> {
   const { recorder, signal } = context;
   const inspected = await recorder.runStep('inspect', () => inspectCluster(config, context));
   using client = inspected.client;

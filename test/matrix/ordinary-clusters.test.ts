@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { examineMember } from '../../src/guard/observe/examine.ts';
+import { examineAndDecide } from '../support/etcd/fake-check.ts';
 import { CLUSTERS } from '../support/ordinary/clusters.ts';
 import { connectToModel } from '../support/ordinary/connection.ts';
 import { FILL_EVENTS, judge, playFill } from '../support/ordinary/events.ts';
@@ -22,7 +22,7 @@ for (const [name, cluster] of Object.entries(CLUSTERS))
         const { connection, cost } = connectToModel(etcd);
         // With backups on node disks, the guard's node may have none.
         for (const past of [facts.past, undefined]) {
-          const { cause, reason } = await examineMember({ ...facts, past, connection, now, onError });
+          const { cause, reason } = await examineAndDecide({ ...facts, past, connection, now, onError });
           const mistake = judge(needed, cause, gain);
           // Only a backup shows the size of deleted keys, so the guard takes one.
           const needsBackup = !past && !cause && (cluster.isPlain || needed === 'no order');

@@ -5,7 +5,7 @@ import { createPageReader, type ReadPage, toRange } from '../../src/etcd/client/
 import { findLargestNamespace } from '../../src/etcd/client/objects.ts';
 import { countGroups, createLister, listPages } from '../../src/etcd/client/walk.ts';
 import { EtcdError } from '../../src/etcd/errors.ts';
-import { examineMember } from '../../src/guard/observe/examine.ts';
+import { examineAndDecide } from '../support/etcd/fake-check.ts';
 import { connectToModel } from '../support/ordinary/connection.ts';
 import { toGuardFacts } from '../support/ordinary/facts.ts';
 import { createFlood } from '../support/ordinary/floods.ts';
@@ -31,7 +31,7 @@ async function examine(etcd: Model, beforeRequest?: () => void, hasBackup = true
   const facts = toGuardFacts(etcd);
   const leftOut: string[] = [];
   const onError = (_: unknown, part: string) => void leftOut.push(part);
-  const decision = await examineMember({
+  const decision = await examineAndDecide({
     ...facts,
     past: hasBackup ? facts.past : undefined,
     connection,
@@ -130,8 +130,8 @@ test('whenever the time runs out, no further request is sent, and the guard repo
   const all = sent;
   for (last = 1; last < all; last = Math.ceil(last * 1.3)) {
     sent = 0;
-    const { kind, leftOut } = await examine(etcd, () => (sent += 1));
-    assert.deepEqual([sent, kind, leftOut.length > 0], [last, 'warn', true]);
+    const { name, leftOut } = await examine(etcd, () => (sent += 1));
+    assert.deepEqual([sent, name, leftOut.length > 0], [last, 'warn', true]);
   }
 });
 
@@ -149,7 +149,12 @@ test('if only the counts of deleted keys do not fit, a flood of larger objects s
     if (call[0].count_only) throw new EtcdError('timeout', 'no response');
     return range(...call);
   });
-  const { cause } = await examineMember({ ...toGuardFacts(etcd), connection, now, onError: () => undefined });
+  const { cause } = await examineAndDecide({
+    ...toGuardFacts(etcd),
+    connection,
+    now,
+    onError: () => undefined,
+  });
   assert.deepEqual([cause?.namespace, cause?.nextStep], ['shop', undefined]);
 });
 

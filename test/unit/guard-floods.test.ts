@@ -3,10 +3,10 @@ import { dirname } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { formatBackupName } from '../../src/backup/catalog.ts';
 import { readLastRescue } from '../../src/guard/observe/assess.ts';
-import { mayAssess } from '../../src/guard/decide/next.ts';
+import { decide } from '../../src/guard/decide/decide.ts';
 import { createState, recordCheck } from '../../src/guard/decide/state.ts';
-import { fakeCheck } from '../support/etcd/fake-check.ts';
-import { decideOnProbe, decideRescue, toRescueConfig } from '../../src/guard/decide/rescue.ts';
+import { decideAssessed, fakeCheck, probeFake } from '../support/etcd/fake-check.ts';
+import { toGuardPolicy } from '../../src/guard/decide/rescue.ts';
 import { computeWindow } from '../../src/run/plan/compact.ts';
 import { decideMembers } from '../../src/run/plan/defragment.ts';
 import { SEED } from '../runner/seed.ts';
@@ -46,7 +46,7 @@ function modelCluster(file: number, inUse: number) {
 async function simulate(t: TestContext, flood: Flood) {
   const { threshold, growth, window, live = 0, pauseMinutes = 30, maxPause = '0', isLoop, skew = 0 } = flood;
   await using place = await createEmptyStore();
-  const config = toRescueConfig(
+  const config = toGuardPolicy(
     loadPolicy({
       BACKUP_STORE: dirname(place.folder),
       CLUSTER_NAME: CLUSTER.name,
@@ -64,19 +64,15 @@ async function simulate(t: TestContext, flood: Flood) {
 
   async function check() {
     const cluster = modelCluster(file, inUse);
-    const probe = decideOnProbe({ ...cluster, lock: undefined }, config);
-    if (probe.kind !== 'assess' || (isLoop && !mayAssess(state, file / 100, config, now))) return 'quiet';
-    const { fullest } = probe;
+    const circumstances = { config, now, date: new Date(now), isLoopConfirmed: false };
+    const situation = probeFake(cluster, { ...circumstances, state: isLoop ? state : createState('once') });
+    const { fullest } = situation.seen;
+    if (decide(situation).name !== 'observe' || !fullest) return 'quiet';
     const since = new Date(now - minPauseMs);
     const { lastRescue } = await readLastRescue(config, CLUSTER.id, since, fullest, t.signal);
     const kept = Math.min(inUse, live + computeWindow(cluster, config).window / REVISIONS_PER_PERCENT);
-    const { kind } = decideRescue(cluster, config, [], {
-      fullest,
-      estimate: { bytes: (file - kept) * PERCENT, includesHistory: true, basis: 'the model' },
-      now: new Date(now),
-      sinceRescueMs: lastRescue && now - lastRescue.getTime(),
-    });
-    if (kind !== 'run') return 'assessed';
+    const estimate = { bytes: (file - kept) * PERCENT, includesHistory: true, basis: 'the model' };
+    if (decideAssessed(situation, { cluster, estimate, lastRescue }).name !== 'run') return 'assessed';
 
     runs.push({ file, minute: (now - START) / 60_000 });
     const at = new Date(now);
@@ -95,7 +91,7 @@ async function simulate(t: TestContext, flood: Flood) {
     inUse += growth;
     file = Math.max(file, inUse);
     if (file >= 100) break;
-    state = recordCheck(state, fakeCheck(file / 100, { kind: await check() }), minPauseMs, now);
+    state = recordCheck(state, fakeCheck(file / 100, { kind: await check() }), config.guard, now);
   }
   return { runs, isFull: file >= 100 };
 }

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Pace } from '../../src/guard/decide/pace.ts';
-import { mayWaitForLoop, toLoopConfig } from '../../src/guard/decide/rescue.ts';
+import { decide } from '../../src/guard/decide/decide.ts';
+import { createState } from '../../src/guard/decide/state.ts';
 import { applyPaces } from '../../src/guard/estimate/growth.ts';
 import { createPlan } from '../../src/run/plan/plan.ts';
-import { findFullestMember } from '../../src/run/plan/quota.ts';
 import { fakeCluster, fakeMember, loadPolicy } from '../support/etcd/cluster-status.ts';
+import { decideAssessed, fakeCheck, probeFake } from '../support/etcd/fake-check.ts';
 import { MIB } from '../support/util/units.ts';
 
 const config = loadPolicy({ QUOTA_BYTES: String(1000 * MIB) });
@@ -48,7 +49,10 @@ for (const [name, [pace, seconds]] of Object.entries(TIMES))
 
 test('the rescue from a write loop keeps 100 revisions, and defragments only several members from 98 %', () => {
   const plans = [createCluster(95), createCluster(98.5), createCluster(98.5, 98.5, ['a'])].map((cluster) => {
-    const { window, steps } = createPlan(cluster, toLoopConfig(config, cluster));
+    const state = { ...createState('loop'), probe: fakeCheck(0.9).probe };
+    const action = decide(probeFake(cluster, { config, state, now: 15_000, isLoopConfirmed: true }));
+    assert.ok('orders' in action);
+    const { window, steps } = createPlan(cluster, { ...config, orders: action.orders });
     return [window.window, steps.defragment.do];
   });
   assert.deepEqual(plans, [
@@ -64,8 +68,10 @@ test('a run waits for a write loop only if it would return just free pages, belo
     [90, 200],
     [99, 100],
   ].map(([file = 0, mib = 0]) => {
-    const fullest = findFullestMember(createCluster(file, file - 10), config) ?? assert.fail();
-    return mayWaitForLoop(fullest, { bytes: mib * MIB, includesHistory: true, basis: '' }, config);
+    const cluster = createCluster(file, file - 10);
+    const situation = probeFake(cluster, { config, state: createState('loop'), isLooping: true });
+    const estimate = { bytes: mib * MIB, includesHistory: true, basis: '' };
+    return decideAssessed(situation, { cluster, estimate }).postponement === 'wait-for-loop';
   });
   assert.deepEqual(answers, [true, false, false]);
 });

@@ -1,23 +1,27 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { decide } from '../../src/guard/decide/decide.ts';
 import {
   canStopLoopLater,
   computeTimeLeft,
   findAssessmentLimit,
-  findGrownUsage,
   findProbeDeadline,
   findRecentOutage,
   getExitCode,
+  hasGrown,
   isAboutToFill,
-  mayAssess,
   mayRunUrgently,
   mustStay,
 } from '../../src/guard/decide/next.ts';
 import { createState, recordCheck, recordError } from '../../src/guard/decide/state.ts';
 import { loadPolicy } from '../support/etcd/cluster-status.ts';
-import { type CheckChanges, fakeCheck } from '../support/etcd/fake-check.ts';
+import { type CheckChanges, fakeCheck, toSituation } from '../support/etcd/fake-check.ts';
 
 const HOUR = 3_600_000;
+const DEFAULTS = loadPolicy();
+const pausing = (minPauseMs: number) => ({ ...DEFAULTS.guard, minPauseMs });
+const GUARD = pausing(HOUR);
+const createStay = (leftMs = 600_000) => createState('stay', { dueAt: leftMs, periodMs: 600_000 });
 
 /** A probe: its second, and the file in percent of the quota. */
 type Step = [second: number, percent: number | 'error', changes?: CheckChanges];
@@ -68,13 +72,13 @@ const STAYS: Record<string, { steps: Step[]; exitCode?: number; leftSeconds?: nu
 describe('when a check that stays leaves', () => {
   for (const [name, { steps, exitCode = 0, leftSeconds = 600 }] of Object.entries(STAYS))
     test(name, () => {
-      let state = createState('stay', 600_000, leftSeconds * 1000);
+      let state = createStay(leftSeconds * 1000);
       const leaves = steps.map(([second, percent, changes]) => {
         const now = second * 1000;
         state =
           percent === 'error'
             ? recordError(state)
-            : recordCheck(state, fakeCheck(percent / 100, { at: now, ...changes }), HOUR, now);
+            : recordCheck(state, fakeCheck(percent / 100, { at: now, ...changes }), GUARD, now);
         return !mustStay(state, now);
       });
       assert.deepEqual([leaves.indexOf(true), getExitCode(state)], [steps.length - 1, exitCode]);
@@ -89,28 +93,35 @@ test('a probe that has to show the pace comes within ten seconds, but a loop wai
       ['loop', 0.5],
     ] as const
   ).map(([mode, usage]) =>
-    findProbeDeadline(recordCheck(createState(mode), fakeCheck(usage), HOUR, 4000), 60_000),
+    findProbeDeadline(
+      recordCheck(mode === 'stay' ? createStay() : createState(mode), fakeCheck(usage), GUARD, 4000),
+      60_000,
+    ),
   );
-  assert.deepEqual(deadlines, [10_000, 10_000, Infinity]);
+  assert.deepEqual(deadlines, [10_000, 10_000, undefined]);
 });
 
 test('an assessment has a limit only shortly before a write loop would have to be stopped', () => {
   const first = fakeCheck(0.8);
-  const state = { ...recordCheck(createState('stay'), first, HOUR, 0), backupSpeed: Infinity };
+  const state = { ...recordCheck(createStay(), first, GUARD, 0), backupSpeed: Infinity };
   const limits = [0.8, 0.801, 0.825, 0.9].map((usage) =>
-    findAssessmentLimit(state, { ...first.probe, at: first.probe.at + 15_000, usage, inUse: usage }, 15_000),
+    findAssessmentLimit(toSituation(state, fakeCheck(usage, { at: 15_000 }))),
   );
   assert.deepEqual(
-    limits.map((ms) => Math.round(ms / 1000)),
-    [Infinity, Infinity, 60, Infinity],
+    limits.map((ms) => ms && Math.round(ms / 1000)),
+    [undefined, undefined, 60, undefined],
   );
 });
 
 test('only a single check does not wait for growth', () => {
-  const states = [createState('stay', 600_000, -5000), createState('loop'), createState('once')];
+  const states = [createStay(-5000), createState('loop'), createState('once')];
   assert.deepEqual(
-    states.map((state) => findGrownUsage(state, 0.5)),
-    [0.51, 0.51, undefined],
+    states.map((state) => [0.509, 0.51].map((usage) => hasGrown(state, fakeCheck(0.5).probe, usage))),
+    [
+      [false, true],
+      [false, true],
+      [true, true],
+    ],
   );
 });
 
@@ -144,7 +155,7 @@ function listLateRescues({
   for (
     let now = 0;
     now < 24 * HOUR;
-    now = Math.ceil(Math.min(now + everyMs, findProbeDeadline(state, everyMs)))
+    now = Math.ceil(Math.min(now + everyMs, findProbeDeadline(state, everyMs) ?? Infinity))
   ) {
     const inUse = Math.min(
       until,
@@ -152,8 +163,13 @@ function listLateRescues({
     );
     file = Math.max(file, inUse + 2); // etcd always has some free pages
     const check = fakeCheck(file / 100, { at: now, inUse: inUse / 100, backupSpeed });
-    const isLate = isAboutToFill(state, check.probe, everyMs);
-    state = recordCheck(state, { ...check, ...(isLate && { ...COMPACTION, isAfterLoop: true }) }, HOUR, now);
+    const isLate = isAboutToFill(toSituation(state, check, { everyMs, config: DEFAULTS }));
+    state = recordCheck(
+      state,
+      { ...check, ...(isLate && { ...COMPACTION, loop: 'recent' as const }) },
+      GUARD,
+      now,
+    );
     if (!isLate) continue;
     rescues.push(Math.round(inUse));
     file = Math.max(file, inUse + 2 + perMinute / 4); // the writes during the run
@@ -189,7 +205,7 @@ test('after failed backups, a long GUARD_MIN_PAUSE delays a run at NOSPACE by at
     state = recordCheck(
       state,
       fakeCheck(1, runs ? { ...RESCUE, exitCode: 4 } : FULL),
-      6 * HOUR,
+      pausing(6 * HOUR),
       minute * 60_000,
     );
     return runs;
@@ -198,7 +214,7 @@ test('after failed backups, a long GUARD_MIN_PAUSE delays a run at NOSPACE by at
 });
 
 const recordRescue = (blocksJobs: boolean) =>
-  recordCheck(createState('stay'), fakeCheck(1, { ...RESCUE, blocksJobs, revision: 7 }), HOUR, 0);
+  recordCheck(createStay(), fakeCheck(1, { ...RESCUE, blocksJobs, revision: 7 }), GUARD, 0);
 
 test("a check waits for the controllers only for some minutes after NOSPACE, and only in its Job's etcd", () => {
   assert.deepEqual(
@@ -224,7 +240,7 @@ test("a stay counts from the Job's scheduled time, but a clock that is behind do
 
 test('at NOSPACE, a failed backup delays the next run, but a member that has just exited does not', () => {
   const mayRun = [4, 3].map((exitCode) =>
-    mayRunUrgently(recordCheck(createState('loop'), fakeCheck(1, { ...RESCUE, exitCode }), HOUR, 0), 1),
+    mayRunUrgently(recordCheck(createState('loop'), fakeCheck(1, { ...RESCUE, exitCode }), GUARD, 0), 1),
   );
   assert.deepEqual(mayRun, [false, true]);
 });
@@ -235,13 +251,15 @@ function listAssessments(
   { pauseMs = 6 * HOUR, minutes = 16, failsRuns = false, threshold = 0.8 },
   getUsage: (minute: number) => number,
 ) {
-  let state = createState(mode);
+  let state = mode === 'stay' ? createStay() : createState(mode);
   const config = loadPolicy({ GUARD_MIN_PAUSE: `${pauseMs}ms`, GUARD_QUOTA_USAGE: String(threshold) });
   return [...Array(minutes).keys()].filter((minute) => {
     const [now, usage] = [minute * 60_000, getUsage(minute)];
-    const assesses = usage >= threshold && mayAssess(state, usage, config, now);
+    const assesses =
+      decide(toSituation(state, fakeCheck(usage, { at: now }), { config, isLoopConfirmed: false })).name ===
+      'observe';
     const outcome = failsRuns ? { ...RUN, exitCode: 4 } : WARNING;
-    state = recordCheck(state, fakeCheck(usage, assesses ? outcome : {}), pauseMs, now);
+    state = recordCheck(state, fakeCheck(usage, { at: now, ...(assesses && outcome) }), config.guard, now);
     return assesses;
   });
 }
@@ -289,8 +307,8 @@ test('after failed runs, a long GUARD_MIN_PAUSE delays the next one only below 9
 test('after a failed backup, a rescue is not left to the end of a write loop', () => {
   const answers = [0, 4].map((exitCode) => {
     const check = fakeCheck(0.88, { ...COMPACTION, exitCode, at: 0 });
-    const state = recordCheck(createState('stay', 600_000), check, HOUR, 0);
-    return canStopLoopLater(state, fakeCheck(0.881, { at: 10_000 }).probe, 15_000);
+    const state = recordCheck(createStay(), check, GUARD, 0);
+    return canStopLoopLater(toSituation(state, fakeCheck(0.881, { at: 10_000 })));
   });
   assert.deepEqual(answers, [true, false]);
 });

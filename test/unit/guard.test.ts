@@ -4,11 +4,12 @@ import { describe, test, type TestContext } from 'node:test';
 import { findUsualCause } from '../../src/guard/estimate/top-resource.ts';
 import type { Environment } from '../../src/config/environment.ts';
 import type { ClusterStatus, Quota } from '../../src/etcd/types.ts';
-import { decideRescue, decideOnProbe, toRescueConfig } from '../../src/guard/decide/rescue.ts';
+import type { Action } from '../../src/guard/decide/action.ts';
+import { decide as decideAction } from '../../src/guard/decide/decide.ts';
 import { estimateSpace, type PastBackup } from '../../src/guard/estimate/space.ts';
-import { mayAssess } from '../../src/guard/decide/next.ts';
+import { isAssessmentDue } from '../../src/guard/decide/next.ts';
 import { createState, recordCheck } from '../../src/guard/decide/state.ts';
-import { fakeCheck } from '../support/etcd/fake-check.ts';
+import { decideAssessed, fakeCheck, probeFake } from '../support/etcd/fake-check.ts';
 import { findFullestMember } from '../../src/run/plan/quota.ts';
 import { decideDefragmentation } from '../../src/run/plan/defragment.ts';
 import { findProblems } from '../../src/run/plan/health.ts';
@@ -43,29 +44,28 @@ const assumed = { quotas: {} };
 const none: Quota = { kind: 'none' };
 const unlimited = { quotas: Object.fromEntries(['a', 'b', 'c'].map((name) => [toMemberId(name), none])) };
 
-/** Asserts the kind of each decision, and compares the reasons with a snapshot. */
-function assertKinds(
-  t: TestContext,
-  cases: Record<string, [{ kind: string; reason?: string }, kind: string]>,
-): void {
+/** Asserts the name of each action, and compares the reasons with a snapshot. */
+function assertKinds(t: TestContext, cases: Record<string, [Action, name: string]>): void {
   const entries = Object.entries(cases);
-  for (const [name, [decision, kind]] of entries) assert.equal(decision.kind, kind, name);
-  t.assert.snapshot(Object.fromEntries(entries.map(([name, [{ reason }]]) => [name, reason])));
+  for (const [title, [action, name]] of entries) assert.equal(action.name, name, title);
+  const explain = (action: Action) =>
+    'reason' in action ? action.reason : 'finding' in action ? action.finding?.reason : undefined;
+  t.assert.snapshot(Object.fromEntries(entries.map(([title, [action]]) => [title, explain(action)])));
 }
 
 const probe = (cluster: ClusterStatus, env: Environment = {}, lock?: string) =>
-  decideOnProbe({ ...cluster, lock }, loadPolicy(env));
+  decideAction(probeFake(cluster, { config: loadPolicy(env), probe: { ...cluster, lock } }));
 
 test('a guard check acts at NOSPACE and from its threshold on, unless a run is in progress', (t) =>
   assertKinds(t, {
-    'another run': [probe(filled(0.99, nospace), {}, '{"holder":"x"}'), 'busy'],
-    NOSPACE: [probe(filled(0.5, nospace)), 'full'],
-    'below the threshold': [probe(filled(0.799)), 'quiet'],
-    'at the threshold': [probe(filled(0.8)), 'assess'],
-    'at GUARD_QUOTA_USAGE': [probe(filled(0.7), { GUARD_QUOTA_USAGE: '0.7' }), 'assess'],
-    'an unknown quota': [probe(filled(0.99, assumed)), 'unknown-quota'],
-    QUOTA_BYTES: [probe(filled(0.99, assumed), { QUOTA_BYTES: '1000Mi' }), 'assess'],
-    'no quota': [probe(filled(0.99, unlimited)), 'quiet'],
+    'another run': [probe(filled(0.99, nospace), {}, '{"holder":"x"}'), 'leave'],
+    NOSPACE: [probe(filled(0.5, nospace)), 'run'],
+    'below the threshold': [probe(filled(0.799)), 'leave'],
+    'at the threshold': [probe(filled(0.8)), 'observe'],
+    'at GUARD_QUOTA_USAGE': [probe(filled(0.7), { GUARD_QUOTA_USAGE: '0.7' }), 'observe'],
+    'an unknown quota': [probe(filled(0.99, assumed)), 'warn'],
+    QUOTA_BYTES: [probe(filled(0.99, assumed), { QUOTA_BYTES: '1000Mi' }), 'observe'],
+    'no quota': [probe(filled(0.99, unlimited)), 'leave'],
   }));
 
 /** A backup with a thousand Events of 100 KiB, and as much history. */
@@ -114,14 +114,10 @@ const NOW = new Date('2026-01-01T12:00:00Z');
 /** Decides about a run that can free this many MiB, or an unknown amount. */
 function rescue(cluster: ClusterStatus, mib?: number, facts = {}) {
   const estimate = { bytes: (mib ?? 0) * MIB, includesHistory: mib !== undefined, basis: 'x' };
-  return decideRescue(cluster, loadPolicy(), findProblems(cluster), {
-    fullest: getFullest(cluster),
-    estimate,
-    now: NOW,
-    ...facts,
-  });
+  const found = { cluster, estimate, problems: findProblems(cluster), ...facts };
+  return decideAssessed(probeFake(cluster, { date: NOW }), found);
 }
-const minutesAgo = (minutes: number) => ({ sinceRescueMs: minutes * 60_000 });
+const minutesAgo = (minutes: number) => ({ lastRescue: new Date(NOW.getTime() - minutes * 60_000) });
 
 test('above the threshold, the guard starts a run only if it is safe, useful and not too soon', (t) => {
   const alone = fakeCluster([fakeMember('b', { status: { dbSize: 0.95 * QUOTA } })], { quotas });
@@ -129,11 +125,11 @@ test('above the threshold, the guard starts a run only if it is safe, useful and
   assertKinds(t, {
     'it frees enough': [rescue(filled(0.85), 32), 'run'],
     'it frees too little': [rescue(filled(0.85), 31), 'warn'],
-    'during the pause': [rescue(filled(0.89), 500, minutesAgo(29)), 'pause'],
+    'during the pause': [rescue(filled(0.89), 500, minutesAgo(29)), 'wait'],
     'after the pause': [rescue(filled(0.89), 500, minutesAgo(30)), 'run'],
     'during the pause at 90 %': [rescue(filled(0.9), 500, minutesAgo(1)), 'run'],
     'an unknown gain': [rescue(filled(0.85)), 'run'],
-    'an unknown gain during the pause': [rescue(filled(0.95), undefined, minutesAgo(5)), 'pause'],
+    'an unknown gain during the pause': [rescue(filled(0.95), undefined, minutesAgo(5)), 'wait'],
     'no write since the last run': [rescue(filled(0.95), 500, { isUnchanged: true }), 'warn'],
     'one member': [rescue(alone, 500), 'warn'],
     unhealthy: [rescue(filled(0.85, { members: members.with(2, fakeLaggingMember('c')) }), 500), 'warn'],
@@ -179,7 +175,7 @@ test('the 24-hour rule allows a compaction if the history is at least as large a
   const decide = (mib: number, historyMib: number, cluster = steady(0.85)) =>
     rescue(cluster, undefined, {
       estimate: { bytes: mib * MIB, historyBytes: historyMib * MIB, includesHistory: true, basis: 'x' },
-    }).kind;
+    }).name;
   assert.deepEqual(
     [
       decide(32, 150),
@@ -194,7 +190,7 @@ test('the 24-hour rule allows a compaction if the history is at least as large a
 
 test('a run that only compacts still defragments if it finds NOSPACE', () => {
   const policy = loadPolicy();
-  const withheld = { ...policy, defrag: { ...policy.defrag, withheldFor: 'steady-file' as const } };
+  const withheld = { ...policy, orders: { noDefrag: 'x' } };
   const decisions = [filled(0.9), filled(1, nospace)].map(
     (cluster) => decideDefragmentation(cluster, withheld, []).do,
   );
@@ -210,8 +206,9 @@ test('a warning says that the gain is missing only if that is its reason', () =>
     rescue(filled(0.95), 500, { disabledDefrag: 'x' }),
     rescue(filled(0.95, { downgrade: { kind: 'enabled' } }), 500),
   ];
-  for (const { kind, lacksGain, reason } of others) assert.ok(kind === 'warn' && !lacksGain, reason);
-  for (const cluster of [filled(0.93), steady(0.93)]) assert.ok(rescue(cluster, 31).lacksGain);
+  for (const action of others) assert.ok(action.name === 'warn' && !action.lacksGain, JSON.stringify(action));
+  for (const action of [filled(0.93), steady(0.93)].map((cluster) => rescue(cluster, 31)))
+    assert.ok(action.name === 'warn' && action.lacksGain);
 });
 
 test('the guard names the usual cause only for a resource that often fills a database', (t) => {
@@ -260,11 +257,18 @@ function watch(getSizes: (check: number) => [usage: number, gainMib: number]) {
   const assessed: number[] = [];
   for (let check = 0; check < 8; check += 1, now += 30_000) {
     const [usage, mib] = getSizes(check);
-    if (!mayAssess(state, usage, loadPolicy(), now)) continue;
+    const situation = probeFake(filled(usage), { state, now });
+    if (!isAssessmentDue(situation)) continue;
     assessed.push(Math.round(100 * usage));
-    const { kind, reassessUsage } = rescue(steady(usage), mib);
-    if (kind === 'run') return { assessed, ran: true };
-    state = recordCheck(state, fakeCheck(usage, { kind: 'assessed', reassessUsage }), HOUR, now);
+    const action = rescue(steady(usage), mib);
+    if (action.name !== 'warn') return { assessed, ran: action.name === 'run' };
+    const { reassessUsage } = action;
+    state = recordCheck(
+      state,
+      fakeCheck(usage, { kind: 'assessed', reassessUsage }),
+      situation.policy.guard,
+      now,
+    );
   }
   return { assessed, ran: false };
 }
@@ -290,13 +294,12 @@ describe('a loop that holds back for more gain', () => {
 });
 
 test('with kube-apiserver, DEFRAG_MAX_PAUSE prevents a rescue only if the data after the compaction would exceed it', () => {
-  const policy = toRescueConfig(loadPolicy({ GUARD_QUOTA_USAGE: '0.5', DEFRAG_MAX_PAUSE: '3s' }));
+  const config = loadPolicy({ GUARD_QUOTA_USAGE: '0.5', DEFRAG_MAX_PAUSE: '3s' });
   const decide = (cluster: ClusterStatus, mib: number) =>
-    decideRescue({ ...cluster, compactRevKey: { kind: 'known', value: 1, modRevision: 2 } }, policy, [], {
-      fullest: getFullest(cluster),
+    decideAssessed(probeFake(cluster, { config }), {
+      cluster: { ...cluster, compactRevKey: { kind: 'known', value: 1, modRevision: 2 } },
       estimate: { bytes: mib * MIB, includesHistory: true, basis: 'x' },
-      now: NOW,
-    }).kind;
+    }).name;
   assert.deepEqual(
     [decide(filled(0.57), 200), decide(filled(0.57), 300), decide(filled(0.8), 200)],
     ['warn', 'run', 'run'],

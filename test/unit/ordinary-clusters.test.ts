@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { describeLoss, toFacts } from '../../src/backup/loss/compare.ts';
 import { truncateUsage } from '../../src/backup/manifest.ts';
 import { EtcdError } from '../../src/etcd/errors.ts';
-import { examineMember } from '../../src/guard/observe/examine.ts';
+import { examineAndDecide } from '../support/etcd/fake-check.ts';
 import { buildManifest } from '../support/backups/sample-manifest.ts';
 import { CLUSTERS } from '../support/ordinary/clusters.ts';
 import { connectToModel } from '../support/ordinary/connection.ts';
@@ -39,7 +39,11 @@ test('the guard warns, whichever of its requests fail', async () => {
     for (let [working, left] = [0, -1]; left < 0; working += 7) {
       left = working;
       const { connection } = connectToModel(etcd, () => assert.ok((left -= 1) >= 0, error));
-      assert.equal((await examineMember({ ...facts, connection })).kind, 'warn', `after ${working} requests`);
+      assert.equal(
+        (await examineAndDecide({ ...facts, connection })).name,
+        'warn',
+        `after ${working} requests`,
+      );
     }
 });
 
@@ -64,7 +68,7 @@ test('large new keys at the start of a long list do not hide history that a run 
         0,
       );
       const { connection } = connectToModel(etcd);
-      assert.equal((await examineMember({ ...toGuardFacts(etcd), connection, now, onError })).kind, 'run');
+      assert.equal((await examineAndDecide({ ...toGuardFacts(etcd), connection, now, onError })).name, 'run');
     }
 });
 
@@ -85,6 +89,6 @@ test('deleting two objects is no cleanup, so the warning keeps its advice', asyn
     1,
   );
   const { connection } = connectToModel(etcd);
-  const { cause } = await examineMember({ ...toGuardFacts(etcd), connection, now, onError });
+  const { cause } = await examineAndDecide({ ...toGuardFacts(etcd), connection, now, onError });
   assert.deepEqual([cause?.resource, cause?.nextStep], [cluster.growth[0], undefined]);
 });

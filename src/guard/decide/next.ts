@@ -1,17 +1,19 @@
-import type { Config } from '../../config/config.ts';
 import { EXIT } from '../../errors.ts';
+import { allowsShortening } from '../../run/plan/compact.ts';
 import { MINUTE_MS } from '../../util/async.ts';
 import type { ProbeFacts } from '../result.ts';
-import { getFullAt, growsFile, measurePace, type Sizes, USUAL_BACKUP_SPEED } from './pace.ts';
-import { hasPassedDefragUsage, toLevel, URGENT_USAGE } from './rescue.ts';
-import { type GuardState, HANDOVER_MS, hasBackup } from './state.ts';
-import { addGrowth } from './steady.ts';
+import type { Observed } from './action.ts';
+import { fillsBefore, measurePace, type Sizes, USUAL_BACKUP_SPEED } from './pace.ts';
+import { type GuardPolicy, hasPassedDefragUsage, toLevel, URGENT_USAGE } from './rescue.ts';
+import { type GuardState, HANDOVER_MS, hasBackup, hasRoom } from './state.ts';
 
-// Decides from the guard's state whether it assesses, runs, waits or leaves.
+// What the guard's state says about time: whether an assessment or a rescue is due, and when the next probe or check is.
+
+export type Situation = { state: GuardState; seen: Observed; policy: GuardPolicy };
 
 /** How often in GUARD_MIN_PAUSE a loop opens the store while a database is above GUARD_QUOTA_USAGE and no run starts. */
 const ASSESSMENTS_PER_PAUSE = 6;
-/** The default of GUARD_MIN_PAUSE. A longer pause delays only runs below `URGENT_USAGE`. */
+/** The default of GUARD_MIN_PAUSE. A longer backoff delays only runs below `URGENT_USAGE`. */
 const DEFAULT_PAUSE_MS = 30 * MINUTE_MS;
 /** The pause of `--stay` without `--every`. */
 export const STAY_EVERY_MS = 15_000;
@@ -38,37 +40,43 @@ export function computeTimeLeft(stayMs: number, job: string | undefined, now: Da
 }
 
 /** Whether to open the store and read keys, if a database is above GUARD_QUOTA_USAGE. */
-export function mayAssess(state: GuardState, usage: number, config: Config, now: number): boolean {
-  const { at, lowestUsage, reassessUsage } = state.assessment;
-  const isUrgent = usage >= URGENT_USAGE;
-  if (isUrgent && lowestUsage < URGENT_USAGE) return true;
-  if (hasPassedDefragUsage(config, lowestUsage, usage)) return true;
-  if (now < state.backoff.until && (!isUrgent || now - state.run.at < DEFAULT_PAUSE_MS)) return false;
-  if (usage >= reassessUsage || toLevel(usage) > toLevel(lowestUsage)) return true;
+export function isAssessmentDue(situation: Situation): boolean {
+  const { assessment, mode } = situation.state;
+  if (assessment === undefined || isNewDanger(situation)) return true;
+  const { usage = 0 } = situation.seen.facts;
+  const { at, lowestUsage = usage, reassessUsage } = assessment;
+  if ((reassessUsage && usage >= reassessUsage) || toLevel(usage) > toLevel(lowestUsage)) return true;
   // The next Job assesses again, so a check that stays does that only if half of the room is gone.
-  if (state.mode === 'stay') return usage >= Math.max((lowestUsage + 1) / 2, addGrowth(lowestUsage));
-  return now - at >= Math.min(config.guard.minPauseMs, DEFAULT_PAUSE_MS) / ASSESSMENTS_PER_PAUSE;
+  if (mode === 'stay') return usage >= Math.max((lowestUsage + 1) / 2, addGrowth(lowestUsage));
+  const pauseMs = Math.min(situation.policy.guard.minPauseMs, DEFAULT_PAUSE_MS) / ASSESSMENTS_PER_PAUSE;
+  return at === 'outdated' || situation.seen.now - at >= pauseMs;
+}
+
+/** Whether the file has passed a limit since the last assessment, or the size in use has. No backoff delays the next one then. */
+export function isNewDanger({ state, seen: { facts }, policy }: Situation): boolean {
+  const { usage = 0 } = facts;
+  const { lowestUsage = usage, refill } = state.assessment ?? {};
+  const isWatched = refill === 'awaited' || (refill === 'possible' && followsLoop(state, facts));
+  return (
+    (isWatched && !hasRoom(facts, policy.guard)) ||
+    (usage >= URGENT_USAGE && lowestUsage < URGENT_USAGE) ||
+    hasPassedDefragUsage(policy, lowestUsage, usage)
+  );
 }
 
 const followsLoop = ({ loopSeenAt }: GuardState, { at }: Sizes): boolean =>
-  at - loopSeenAt < DEFAULT_PAUSE_MS;
+  loopSeenAt !== undefined && at - loopSeenAt < DEFAULT_PAUSE_MS;
 
-/** After a write loop or a wait for one, the file keeps its size, so only the size in use shows that etcd is filling up again. */
-export const hasRefilled = (state: GuardState, probe: Sizes, { guard }: Config): boolean =>
-  (followsLoop(state, probe) || state.assessment.isWaiting === true) &&
-  (state.probe?.inUse ?? 0) < guard.quotaUsage &&
-  probe.inUse >= guard.quotaUsage;
+export const isBackingOff = ({ backoff, run }: GuardState, now: number, isUrgent: boolean): boolean =>
+  !!backoff && !!run && now < backoff.until && (!isUrgent || now - run.at < DEFAULT_PAUSE_MS);
 
 /** At NOSPACE, or just before it. Only a run without a backup delays the next one there. */
-export const mayRunUrgently = ({ backoff, run }: GuardState, now: number): boolean =>
-  backoff.hadBackup || now >= Math.min(backoff.until, run.at + DEFAULT_PAUSE_MS);
+export const mayRunUrgently = (state: GuardState, now: number): boolean =>
+  state.backoff?.hadBackup === true || !isBackingOff(state, now, true);
 
 /** How long before the quota a check stops a write loop: two probes, and twice the time of a backup. */
-export function computeLead(
-  { backupSpeed = USUAL_BACKUP_SPEED }: GuardState,
-  { quotaBytes }: ProbeFacts,
-  everyMs: number,
-): number {
+export function computeLead(state: GuardState, { quotaBytes }: ProbeFacts, everyMs: number): number {
+  const { backupSpeed = USUAL_BACKUP_SPEED } = state;
   const probeMs = Math.max(MIN_PACE_MS, Math.min(everyMs, STAY_EVERY_MS));
   // The confirmation and the run's other steps take a probe's time, however quick the backup is.
   return Math.min(MAX_LEAD_MS, 2 * probeMs + Math.max(probeMs, (2 * quotaBytes) / backupSpeed));
@@ -78,11 +86,12 @@ export function computeLead(
  * Whether this probe is so close to the quota that a write loop has to be stopped now. Ordinary bursts fit into the free pages
  * that earlier ones have left, so the file has to grow, unless a loop has left those pages.
  */
-export function isAboutToFill(state: GuardState, probe: ProbeFacts, everyMs: number): boolean {
+export function isAboutToFill({ state, seen: { facts: probe, everyMs } }: Situation): boolean {
   const pace = measurePace(state.probe, probe);
   return (
-    (growsFile(pace) || followsLoop(state, probe)) &&
-    getFullAt(pace) <= probe.at + computeLead(state, probe, everyMs) &&
+    pace.kind === 'filling' &&
+    (pace.isFileGrowing || followsLoop(state, probe)) &&
+    pace.fullAt <= probe.at + computeLead(state, probe, everyMs) &&
     mayRunUrgently(state, probe.at)
   );
 }
@@ -91,50 +100,66 @@ export function isAboutToFill(state: GuardState, probe: ProbeFacts, everyMs: num
  * Whether a rescue can be left to a later probe that stops the write loop. Not after a failed backup, which delays that. Close to
  * the quota, this check has just found that the writes are no loop.
  */
-export const canStopLoopLater = (state: GuardState, probe: ProbeFacts, everyMs: number): boolean =>
-  state.mode !== 'once' && mayRunUrgently(state, probe.at) && !isAboutToFill(state, probe, everyMs);
+export function canStopLoopLater(situation: Situation): boolean {
+  const { state, seen, policy } = situation;
+  const mayStop = state.mode !== 'once' && policy.compaction.enabled && allowsShortening(policy);
+  return mayStop && mayRunUrgently(state, seen.facts.at) && !isAboutToFill(situation);
+}
 
 /**
  * How long an assessment may take, because nothing probes meanwhile. It ends when a write loop would have to be stopped. Once
  * that time has passed, the writes are no loop, and the assessment has no limit.
  */
-export function findAssessmentLimit(state: GuardState, probe: ProbeFacts, everyMs: number): number {
-  const leftMs = getFullAt(measurePace(state.probe, probe)) - computeLead(state, probe, everyMs) - probe.at;
-  return leftMs > 0 && leftMs < MAX_LEAD_MS ? Math.ceil(leftMs) : Infinity;
+export function findAssessmentLimit(situation: Situation): number | undefined {
+  const { state, seen } = situation;
+  const pace = measurePace(state.probe, seen.facts);
+  if (pace.kind !== 'filling' || !canStopLoopLater(situation)) return undefined;
+  const leftMs = pace.fullAt - computeLead(state, seen.facts, seen.everyMs) - seen.facts.at;
+  return leftMs > 0 && leftMs < MAX_LEAD_MS ? Math.ceil(leftMs) : undefined;
 }
 
-/** The usage from which the file has grown since the last run; undefined if this process cannot see growth. */
-export const findGrownUsage = ({ mode, run }: GuardState, usage: number): number | undefined =>
-  mode === 'once' ? undefined : addGrowth(Math.min(usage, run.lowestUsage));
+/** The usage at which a file has grown noticeably: by 1 % of its quota, or by a quarter of the room if that is less. */
+export const addGrowth = (usage: number): number =>
+  usage + (usage < 1 ? Math.min(0.01, (1 - usage) / 4) : 0.01);
+
+/** The usage from which the file has grown since the last run. */
+export const findGrownUsage = ({ lowestUsage }: GuardState, { usage = 0 }: Sizes): number =>
+  addGrowth(Math.min(usage, lowestUsage ?? usage));
+
+/** A process that probes only once cannot see growth, so it assumes it. */
+export const hasGrown = (state: GuardState, probe: Sizes, usage = 0): boolean =>
+  state.mode === 'once' || usage >= findGrownUsage(state, probe);
 
 /** The revision of a NOSPACE from which the controllers may not have recovered yet. */
 export const findRecentOutage = ({ outage }: GuardState, now: number): number | undefined =>
   outage && now - outage.at < RESTART_MS ? outage.revision : undefined;
 
-/** Whether a check that may stay probes again. */
-export function mustStay({ probe, pace, run, dueAt, stayMs, isWatching }: GuardState, now: number): boolean {
+/** Whether the process probes again. */
+export function mustStay(state: GuardState, now: number): boolean {
+  const { probe, pace, run, stay, isWatching } = state;
+  if (stay === undefined) return state.mode === 'loop';
   if (probe?.blocksJobs || pace.kind === 'unknown') return true;
   // After most failures the Job starts a new pod, perhaps on a node whose store works.
-  if (!hasBackup(run.exitCode)) return getFullAt(pace) < now + RETRY_MS;
+  if (run && !hasBackup(run.exitCode)) return fillsBefore(pace, now + RETRY_MS);
   // Also if it is due: its successor might not start in time.
-  if (getFullAt(pace) < now + HANDOVER_MS) return true;
+  if (fillsBefore(pace, now + HANDOVER_MS)) return true;
   // If the node's clock is ahead, a check is due at once, and the next one is far off.
-  const isBurst = pace.kind === 'filling' && pace.isFileGrowing && pace.fullAt < now + stayMs;
-  if (now >= dueAt) return isBurst && probe?.isNearlyFull === true;
+  const isBurst = pace.kind === 'filling' && pace.isFileGrowing && pace.fullAt < now + stay.periodMs;
+  if (now >= stay.dueAt) return isBurst && probe?.isNearlyFull === true;
   // Another run can pause the writes, which hides their pace.
   return isWatching || probe?.isBusy === true;
 }
 
 /** A failed backup comes first, because the Job then tries another node. */
 export const getExitCode = ({ run, isStillFull }: GuardState): number =>
-  isStillFull && hasBackup(run.exitCode) ? EXIT.partial : run.exitCode;
+  isStillFull && (!run || hasBackup(run.exitCode)) ? EXIT.partial : (run?.exitCode ?? EXIT.ok);
 
 /** When the next probe has to come, whatever `everyMs` is. It counts from the last one, so that an examination does not delay it. */
-export function findProbeDeadline(state: GuardState, everyMs: number): number {
+export function findProbeDeadline(state: GuardState, everyMs: number): number | undefined {
   const { mode, probe, pace } = state;
-  if (probe === undefined || (probe.isAtNoSpace && pace.kind !== 'unknown')) return Infinity;
-  if (pace.kind === 'unknown') return mode === 'stay' || probe.isNearlyFull ? probe.at + PACE_MS : Infinity;
-  if (pace.kind === 'level') return Infinity;
+  if (probe === undefined || (probe.isAtNoSpace && pace.kind !== 'unknown')) return undefined;
+  if (pace.kind === 'unknown') return mode === 'stay' || probe.isNearlyFull ? probe.at + PACE_MS : undefined;
+  if (pace.kind === 'level') return undefined;
   // A probe at the start of the lead stops each write loop at the same size, so the file does not creep upward.
   const leadStart = pace.fullAt - computeLead(state, probe, everyMs);
   // Large values can run out of free pages at any time, and the file then has little room.

@@ -31,10 +31,8 @@ export function measurePace(before: Sizes | undefined, { at, usage = 0, inUse }:
   return { kind: 'filling', fullAt, earliestFullAt: findFullAt(usage), isFileGrowing };
 }
 
-/** When the quota is reached at this pace; `Infinity` if nothing shows that it will be. */
-export const getFullAt = (pace: Pace): number => (pace.kind === 'filling' ? pace.fullAt : Infinity);
-
-export const growsFile = (pace: Pace): boolean => pace.kind === 'filling' && pace.isFileGrowing;
+export const fillsBefore = (pace: Pace, time: number): boolean =>
+  pace.kind === 'filling' && pace.fullAt < time;
 
 /** In bytes per millisecond, if no backup shows the speed: 100 MiB a second. */
 export const USUAL_BACKUP_SPEED = 104_858;

@@ -2,7 +2,7 @@ import { listGroups, type UsageSummary } from '../../bolt/usage/usage.ts';
 import type { ClusterStatus } from '../../etcd/types.ts';
 import { isKubeApiserverCompacting } from '../../run/plan/compact.ts';
 import type { FullestMember } from '../../run/plan/quota.ts';
-import { getFullAt, type Pace } from '../decide/pace.ts';
+import type { Pace } from '../decide/pace.ts';
 import type { Census } from '../observe/census.ts';
 import { getMeanBytes, type PastBackup, type Space } from './space.ts';
 
@@ -48,8 +48,9 @@ export function applyPaces(
   now: number,
 ): Growth {
   const { growthBytes = 0, secondsUntilQuota: average = Infinity } = growth;
-  const seconds = Math.round(Math.max(0, Math.min(...paces.map(getFullAt)) - now) / 1000);
-  const isFileGrowing = paces.some((pace) => pace.kind === 'filling' && pace.isFileGrowing);
+  const filling = paces.filter((pace) => pace.kind === 'filling');
+  const seconds = Math.round(Math.max(0, Math.min(...filling.map(({ fullAt }) => fullAt)) - now) / 1000);
+  const isFileGrowing = filling.some((pace) => pace.isFileGrowing);
   const maySettle = isKubeApiserverCompacting(cluster) && !isFileGrowing;
   if (seconds < (maySettle ? STEADY_SECONDS : PACE_HOLDS_SECONDS))
     return { ...growth, secondsUntilQuota: seconds };

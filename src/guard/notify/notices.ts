@@ -2,11 +2,13 @@ import type { Config } from '../../config/config.ts';
 import { ConfigurationError } from '../../config/environment.ts';
 import { type Diagnostic, EXIT, formatError, toDiagnostic, toExitCode, withCode } from '../../errors.ts';
 import { RAISE_QUOTA } from '../../etcd/types.ts';
-import { formatUsageCommand, type FullestMember, THEN_DISARM } from '../../run/plan/quota.ts';
+import { formatUsageCommand, THEN_DISARM } from '../../run/plan/quota.ts';
 import type { Report } from '../../run/report.ts';
 import type { Notification } from '../../sinks/notify.ts';
+import type { Action } from '../decide/action.ts';
+import type { Sizes } from '../decide/pace.ts';
 import { toLevel } from '../decide/rescue.ts';
-import type { RescueAssessment } from '../observe/assess.ts';
+import type { Cause } from '../estimate/cause.ts';
 
 // What the guard posts to NOTIFY_WEBHOOK_URL, and which messages count as repeats.
 
@@ -28,20 +30,27 @@ const MAKE_ROOM = `delete what is not needed, or ${RAISE_QUOTA}`;
 
 /** For a nearly full etcd, if the guard starts no run. */
 export function toWarningNotice(
-  { reason, filledBy, nextStep, isWriteLoop, lacksGain }: Omit<RescueAssessment, 'kind'>,
-  { usage }: FullestMember,
+  { reason, nextStep, lacksGain }: Extract<Action, { name: 'warn' }>,
+  { filledBy, isWriteLoop }: Cause,
+  { usage = 0 }: Pick<Sizes, 'usage'>,
   config: Config,
 ): Notice {
-  const cause = filledBy === undefined ? '' : `. Filled by: ${filledBy}`;
   // A step of its own can be a run with other settings.
   const useless = `a run would not help${nextStep === undefined ? '' : ' with the current settings'}`;
   const verdict = lacksGain ? useless : 'the guard starts no run';
   return createNotice(
     `nearly-full ${isWriteLoop ? 'history ' : ''}${toLevel(usage)}`,
-    withCode('quota-nearly-full', `etcd is nearly full, and ${verdict}: ${reason}${cause}`),
+    withCode('quota-nearly-full', `etcd is nearly full, and ${verdict}: ${reason}. Filled by: ${filledBy}`),
     nextStep ?? `Delete what is not needed, or ${RAISE_QUOTA}. ${adviseOnUsage(config)}`,
   );
 }
+
+export const toUnknownQuotaNotice = (reason: string): Notice =>
+  createNotice(
+    'unknown-quota',
+    withCode('quota-unknown', `The guard does not know how full etcd is: ${reason}`),
+    'Set QUOTA_BYTES (etcd.quotaBytes in the chart).',
+  );
 
 /** For a file that grows again during GUARD_MIN_PAUSE. */
 export const toPauseNotice = (reason: string, config: Config): Notice =>
@@ -66,7 +75,7 @@ export function toStillFullNotice(
 }
 
 /** What the guard has found before a rescue: the usage, or NOSPACE. */
-export type RescueStart = { usage: number } | { isNewOutage: boolean };
+export type RescueStart = { usage: number; stopsLoop?: boolean | undefined } | { isNewOutage: boolean };
 
 export async function toRescueNotice(report: Report, config: Config, start: RescueStart): Promise<Notice> {
   const { exitCode, steps, deleted = [], suspectedLosses = [] } = report;
@@ -78,8 +87,8 @@ export async function toRescueNotice(report: Report, config: Config, start: Resc
   const isStillFull = (wasFull || hasMetNoSpace(report)) && exitCode === EXIT.partial && !isDisarmed;
   const lost = suspectedLosses.flatMap(({ backup, reason }) => (reason === undefined ? [] : backup));
   const staysNearlyFull = report.warningCodes.filter((code) => code === 'quota-nearly-full');
-  const { isWriteLoop } = config.compaction;
-  const level = wasFull ? 'nospace' : isWriteLoop ? 'write-loop' : toLevel(start.usage);
+  const stopsLoop = !wasFull && start.stopsLoop;
+  const level = wasFull ? 'nospace' : stopsLoop ? 'write-loop' : toLevel(start.usage);
   const key =
     isStillFull && lost.length === 0
       ? 'still-full'
@@ -87,7 +96,7 @@ export async function toRescueNotice(report: Report, config: Config, start: Resc
   // etcd has no record of a run without a backup, so each check would take it for the first of its outage.
   const isRecorded = exitCode === EXIT.ok || exitCode === EXIT.partial;
   const isOutageStart = wasFull ? start.isNewOutage && isRecorded : hasMetNoSpace(report);
-  const nearlyFull = isWriteLoop ? 'A write loop was about to fill etcd' : 'etcd was nearly full';
+  const nearlyFull = stopsLoop ? 'A write loop was about to fill etcd' : 'etcd was nearly full';
   const why = wasFull ? 'etcd was full (NOSPACE)' : nearlyFull;
   return {
     key,
@@ -101,7 +110,7 @@ export async function toRescueNotice(report: Report, config: Config, start: Resc
   };
 }
 
-export function createNotice(
+function createNotice(
   key: string,
   problem: Diagnostic,
   nextStep: string,

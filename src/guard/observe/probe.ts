@@ -1,4 +1,4 @@
-import { type Diagnostic, Failure } from '../../errors.ts';
+import { Failure } from '../../errors.ts';
 import { LOCK_KEY } from '../../util/etcd-keys.ts';
 import { mapConcurrently } from '../../util/async.ts';
 import type { EtcdSettings } from '../../etcd/client/connection.ts';
@@ -16,24 +16,10 @@ import {
 import { detectKine, kineError } from '../../etcd/kine.ts';
 import { listPauseWarnings, RESTORE_RANGE } from '../../etcd/restore-keys.ts';
 import { explainUnsupportedVersion } from '../../etcd/versions.ts';
-import type { Alarm, ListedMember, Member, MemberStatus, Quota } from '../../etcd/types.ts';
+import type { ListedMember, Member, MemberStatus, Quota } from '../../etcd/types.ts';
 import { encodeMessage } from '../../etcd/grpc/message.ts';
 import { GrpcSession } from '../../etcd/grpc/session.ts';
-
-/** The state of a cluster from which `guard` decides whether a run is needed. */
-export interface ClusterProbe {
-  /** All members. Those that respond have a status. */
-  members: readonly Member[];
-  quotas: Readonly<Record<string, Quota>>;
-  alarms: readonly Alarm[];
-  /** The value of the lock's key, if a run holds it. */
-  lock: string | undefined;
-  clusterId: string;
-  /** The first endpoint that responds. */
-  endpoint: string;
-  /** Warnings about the settings and an unfinished restore, which a run finds by itself. */
-  warnings: readonly Diagnostic[];
-}
+import type { ClusterProbe } from '../result.ts';
 
 /** The status and the quota of one member. */
 interface MemberProbe {

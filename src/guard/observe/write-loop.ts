@@ -8,7 +8,8 @@ import type { ClusterStatus } from '../../etcd/types.ts';
 import { createPlan } from '../../run/plan/plan.ts';
 import { findFullestMember } from '../../run/plan/quota.ts';
 import { MINUTE_MS } from '../../util/async.ts';
-import { getFullAt, measurePace, type Pace, type Sizes } from '../decide/pace.ts';
+import { computeLead, type Situation } from '../decide/next.ts';
+import { fillsBefore, measurePace, type Pace, type Sizes } from '../decide/pace.ts';
 import { toSizes } from '../decide/rescue.ts';
 
 /** A new object is often updated once, so half of a flood of live data can be history too. */
@@ -17,7 +18,7 @@ const MIN_HISTORY_SHARE = 2 / 3;
 /** kube-apiserver's compaction comes within this time, and a defragmentation of all members usually ends. */
 const SOON_MS = 5 * MINUTE_MS;
 
-export const fillsSoon = (pace: Pace, now: number): boolean => getFullAt(pace) < now + SOON_MS;
+export const fillsSoon = (pace: Pace, now: number): boolean => fillsBefore(pace, now + SOON_MS);
 
 /** A client can pause between its writes. Four watches fit into the two probes that a check has to spare. */
 const MAX_WATCHES = 4;
@@ -50,14 +51,11 @@ export async function watchForLoop(
 
 /**
  * Whether the writes that the probes have shown go on, and are history that a run would remove.
- * @param leadMs the time until the quota from which a check acts
  * @throws Failure `unreachable`, `configuration`; EtcdError
  */
-export async function confirmWriteLoop(
-  config: Config,
-  leadMs: number,
-  signal: AbortSignal,
-): Promise<boolean> {
+export async function confirmWriteLoop({ state, seen, policy }: Situation, signal: AbortSignal) {
+  const leadMs = computeLead(state, seen.facts, seen.everyMs);
+  const config = { ...policy, orders: { ...policy.orders, stopsLoop: true } };
   using client = await discover(config.etcd, signal);
   const cluster = await inspect(client, { consistencyCheck: false, dataDir: undefined });
   if (isAtNoSpace(cluster) || !createPlan(cluster, config).steps.compact.do) return false;

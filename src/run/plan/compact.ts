@@ -110,7 +110,7 @@ export const canCompactionWait = (cluster: ClusterStatus, policy: Policy, isResc
 /** Whether NOSPACE is active or near, or the bytes in use have reached DEFRAG_QUOTA_USAGE. */
 const isQuotaAtRisk = (cluster: ClusterStatus, policy: Policy): boolean =>
   isAtNoSpace(cluster) ||
-  policy.compaction.isWriteLoop === true ||
+  policy.orders?.stopsLoop === true ||
   getVoters(cluster).some((member) => {
     const quota = getQuota(member, cluster, policy);
     return (
@@ -189,7 +189,7 @@ export const allowsShortening = ({ backup, compaction }: Policy): boolean =>
 
 function getFullness(cluster: ClusterStatus, policy: Policy): Fullness {
   if (!allowsShortening(policy)) return 'has-room';
-  if (policy.compaction.isWriteLoop) return 'full';
+  if (policy.orders?.stopsLoop) return 'full';
   const databases = getVoters(cluster).flatMap((member) =>
     member.status
       ? [{ id: member.id, dbSize: member.status.dbSize, quota: getQuota(member, cluster, policy) }]
@@ -206,8 +206,8 @@ function getFullness(cluster: ClusterStatus, policy: Policy): Fullness {
 
 /** Free pages are no reason to remove history. The guard's lower threshold is one only while etcd refuses writes. */
 function isNearlyFull(cluster: ClusterStatus, policy: Policy): boolean {
-  const { quotaUsage, rescueUsage = quotaUsage } = policy.defrag;
-  const minUsage = isAtNoSpace(cluster) ? rescueUsage : quotaUsage;
+  const { quotaUsage } = policy.defrag;
+  const minUsage = isAtNoSpace(cluster) ? (policy.orders?.defragUsage ?? quotaUsage) : quotaUsage;
   const fullest = findFullestMember(cluster, policy);
   if (fullest === undefined || fullest.usage < minUsage) return false;
   return isQuotaAtRisk(cluster, policy) || !hasRoom(cluster, policy);

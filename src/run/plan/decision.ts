@@ -27,9 +27,25 @@ export const isRefused = (decision: Decision): decision is Declined =>
 export const refuseUnhealthy = (problems: readonly Diagnostic[]): Declined =>
   refuse('cluster-unhealthy', `the cluster is unhealthy: ${listMessages(problems).join('; ')}`);
 
-/** The part of the configuration that the plan depends on. */
+/** What the guard tells a rescue. A rescue never waits for the lock, because the run that holds it does the same work. */
+export interface Orders {
+  /** GUARD_QUOTA_USAGE, if it is below DEFRAG_QUOTA_USAGE. The rescue defragments from that usage. */
+  defragUsage?: number;
+  /** History is about to fill etcd, so the rescue keeps the windows of NOSPACE. */
+  stopsLoop?: boolean;
+  /** Why the rescue leaves the defragmentation out, unless it finds NOSPACE. */
+  noDefrag?: string;
+}
+
+/** The settings, and beside them the orders if the run is a rescue. */
+export type RunConfig = Config & { orders?: Orders | undefined };
+
+export const getLockWait = ({ orders, lock }: Policy): number => (orders ? 0 : lock.waitMs);
+
+/** The part that the plan depends on. */
 export type Policy = Pick<
-  Config,
+  RunConfig,
+  | 'orders'
   | 'isBackupOnly'
   | 'consistencyCheck'
   | 'lock'

@@ -28,7 +28,7 @@ import {
 /** Whether members are defragmented at all. `decideMember` decides which ones. */
 export function decideDefragmentation(
   cluster: ClusterStatus,
-  { defrag }: Policy,
+  { defrag, orders }: Policy,
   problems: readonly Diagnostic[],
 ): Decision {
   if (!defrag.enabled) return skip('step-disabled', 'DEFRAG_ENABLED is false');
@@ -45,16 +45,10 @@ export function decideDefragmentation(
         'To only back up and compact, set DEFRAG_ENABLED=false: the database file then never shrinks',
     );
   }
-  if (defrag.withheldFor && !isAtNoSpace(cluster))
-    return skip('step-not-needed', WITHHELD[defrag.withheldFor]);
+  if (orders?.noDefrag && !isAtNoSpace(cluster)) return skip('step-not-needed', orders.noDefrag);
   const outage = alone ? '. The only voting member is unavailable during defragmentation' : '';
   return proceed(`members that reach a threshold after the compaction, one at a time${outage}`);
 }
-
-export const WITHHELD = {
-  'steady-file': 'no second defragmentation within 24 hours, because new writes reuse the freed pages',
-  'write-loop': 'no defragmentation, because a write loop reuses the freed pages',
-};
 
 /**
  * Why an upgrade or a downgrade is, or may be, in progress. A defragmentation could then coincide with another member's restart.
@@ -111,7 +105,7 @@ type Sizing = Pick<ClusterStatus, 'alarms' | 'quotas' | 'disk' | 'isDiskUnknown'
 export function decideMember(
   member: Member,
   cluster: Sizing,
-  policy: Pick<Policy, 'defrag' | 'quotaBytes'>,
+  policy: Pick<Policy, 'defrag' | 'orders' | 'quotaBytes'>,
   expected?: number,
 ): Decision {
   if (member.learner) return skip('step-disabled', 'it is a learner: etcd refuses to defragment it');
@@ -131,7 +125,7 @@ export function decideMember(
   const gain = computeGain(status, cautiousSize);
   const rules = [
     applyFragmentationRule(status.dbSize, computeGain(status), policy.defrag),
-    applyQuotaRule(status.dbSize, gain, quota, policy.defrag),
+    applyQuotaRule(status.dbSize, gain, quota, policy),
     ...(isFull ? applyNoSpaceRule(status, gain, quota) : []),
   ];
   const reached = rules.find((rule) => rule.reached);
@@ -231,15 +225,20 @@ function applyFragmentationRule(dbSize: number, reclaimable: number, defrag: Def
   return { reached: false, text: `the file has only ${formatMebibytes(dbSize)} (${threshold})` };
 }
 
-function applyQuotaRule(dbSize: number, gain: number, quota: Quota, defrag: DefragPolicy): Rule {
-  const minUsage = defrag.rescueUsage ?? defrag.quotaUsage;
+function applyQuotaRule(
+  dbSize: number,
+  gain: number,
+  quota: Quota,
+  { defrag, orders }: Pick<Policy, 'defrag' | 'orders'>,
+): Rule {
+  const minUsage = orders?.defragUsage ?? defrag.quotaUsage;
   // A warning of the plan names the members whose quota is unknown.
   if (quota.kind !== 'known' || dbSize / quota.bytes < minUsage) return { reached: false };
   if (gain < defrag.minReclaimBytes) {
     const threshold = `threshold ${formatMebibytes(defrag.minReclaimBytes)}, DEFRAG_MIN_RECLAIM`;
     return { reached: false, text: `only ${formatMebibytes(gain)} can be reclaimed (${threshold})` };
   }
-  const variable = defrag.rescueUsage === undefined ? 'DEFRAG_QUOTA_USAGE' : 'GUARD_QUOTA_USAGE';
+  const variable = orders?.defragUsage === undefined ? 'DEFRAG_QUOTA_USAGE' : 'GUARD_QUOTA_USAGE';
   const threshold = `threshold ${formatPercent(minUsage)}, ${variable}`;
   return { reached: true, text: `${formatPercent(dbSize / quota.bytes)} of the quota used (${threshold})` };
 }

@@ -12,7 +12,7 @@ import { listDefragmentationWarnings, decideMembers, explainUpgrade, listUndecid
 import { findDataProblems, findProblems, listHealthWarnings } from './health.ts';
 import { listQuotaWarnings } from './quota.ts';
 import { type BackupSource, rankBackupSources } from './backup.ts';
-import { type Decision, type Policy, refuseUnhealthy, skip } from './decision.ts';
+import { type Decision, getLockWait, type Policy, refuseUnhealthy, skip } from './decision.ts';
 import { type ChangingStep, GATE_RULES, mapPlannedSteps, type PlannedStep } from './steps.ts';
 
 /** What a run will do, what not, and why. */
@@ -81,16 +81,14 @@ export const listAllWarnings = ({ warnings, defragRisks }: Plan): Diagnostic[] =
 ];
 
 /** Adds up the run's own timeouts. Only one member can overrun: its defragmentation is waited for three times as long. */
-function listDeadlineWarnings(
-  { members }: ClusterStatus,
-  { lock, backup, compaction, consistencyCheck, defrag, deadlineSeconds = Infinity }: Policy,
-): Diagnostic[] {
+function listDeadlineWarnings({ members }: ClusterStatus, policy: Policy): Diagnostic[] {
+  const { backup, compaction, consistencyCheck, defrag, deadlineSeconds = Infinity } = policy;
   const memberMs =
     (compaction.enabled ? compaction.timeoutMs : 0) + (defrag.enabled ? defrag.timeoutMs + defrag.waitMs : 0);
   const overrunMs = defrag.enabled ? 2 * defrag.timeoutMs : 0;
   const comparisonMs = consistencyCheck && getVoters({ members }).length > 1 ? backup.timeoutMs : 0;
   const backupMs = comparisonMs + backup.timeoutMs + (backup.copy?.timeoutMs ?? 0);
-  const longest = Math.ceil((lock.waitMs + backupMs + members.length * memberMs + overrunMs) / 1000);
+  const longest = Math.ceil((getLockWait(policy) + backupMs + members.length * memberMs + overrunMs) / 1000);
   if (deadlineSeconds >= longest) return [];
   return [
     withCode(

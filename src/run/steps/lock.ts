@@ -8,7 +8,7 @@ import { isBackupOnly, LockHeldError, type LockHolder, markBackupOnly } from '..
 import { Lock, takeLock } from '../../etcd/lock/lock.ts';
 import { openStore } from '../../storage/open.ts';
 import type { RunContext } from '../context.ts';
-import { skip } from '../plan/decision.ts';
+import { getLockWait, type RunConfig, skip } from '../plan/decision.ts';
 import type { StepResult } from '../plan/steps.ts';
 
 /** The lock is missing if the command `backup` has nothing left to do. */
@@ -29,7 +29,7 @@ const BACKUP_OVERRUN_MS = 120_000;
  */
 export async function lockCluster(
   client: ClusterClient,
-  config: Config,
+  config: RunConfig,
   context: RunContext,
 ): Promise<LockResult> {
   const { log, recorder, roleLock, signal } = context;
@@ -48,7 +48,7 @@ export async function lockCluster(
       // Without a wait of its own, an attempt lasts until the other run renews its lock.
       const turn = config.isBackupOnly
         ? ({ waitMs: 0, yields: hasWaited ? 'always' : 'after-wait' } as const)
-        : { waitMs: hasWaited ? 0 : config.lock.waitMs };
+        : { waitMs: hasWaited ? 0 : getLockWait(config) };
       const lock = await takeLock(client, { ...options, ...turn }, roleLock);
       return { ...describeLock(lock, context), lock, hasWaited: hasWaited || lock.hasWaited };
     } catch (error) {
@@ -68,9 +68,10 @@ export async function lockCluster(
   }
 }
 
-function getMaxWaitMs({ isBackupOnly: isOwnBackupOnly, lock, backup }: Config, other: LockHolder): number {
+function getMaxWaitMs(config: RunConfig, other: LockHolder): number {
+  const { isBackupOnly: isOwnBackupOnly, lock, backup } = config;
   // The comparison and the backup each get BACKUP_TIMEOUT.
-  if (isBackupOnly(other)) return Math.max(lock.waitMs, 2 * backup.timeoutMs + BACKUP_OVERRUN_MS);
+  if (isBackupOnly(other)) return Math.max(getLockWait(config), 2 * backup.timeoutMs + BACKUP_OVERRUN_MS);
   return isOwnBackupOnly ? lock.waitMs || BACKUP_WAIT_MS : 0;
 }
 

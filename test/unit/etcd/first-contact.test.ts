@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { loadConfig } from '../../../src/config/config.ts';
 import { keepDialing } from '../../../src/etcd/cluster/first-contact.ts';
-import { toRescueConfig } from '../../../src/guard/decide/rescue.ts';
+import { toGuardPolicy } from '../../../src/guard/decide/rescue.ts';
 
 const loadWithTimeout = (timeout: string) =>
   loadConfig({
@@ -32,5 +32,5 @@ test('after a member has used up the dial timeout, later steps and a rescue do n
   const config = loadWithTimeout('700ms');
   await countAttempts(config, Infinity);
   assert.equal(await countAttempts(config, 2), 1);
-  assert.equal(await countAttempts(toRescueConfig(config), 2), 1);
+  assert.equal(await countAttempts(toGuardPolicy(config), 2), 1);
 });

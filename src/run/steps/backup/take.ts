@@ -151,7 +151,7 @@ async function findRescueCause(task: BackupTask): Promise<string> {
   const status = await readStatusOnce(task.connection).catch(ignoreEtcdError);
   if (wasAtNoSpace(task) || isAtNoSpace({ alarms: listMemberAlarms(status ? [{ status }] : []) }))
     return 'nospace';
-  return task.config.compaction.isWriteLoop ? 'write-loop' : 'nearly-full';
+  return task.config.orders?.stopsLoop ? 'write-loop' : 'nearly-full';
 }
 
 /** What is read before the snapshot, which then has every write up to `revision`. */
