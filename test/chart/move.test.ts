@@ -15,8 +15,10 @@ import { guardProcess } from '../support/process/process-guard.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { ACCESS_KEY, type S3Server, SECRET_KEY, startS3 } from '../support/stores/s3-server.ts';
 import { type Scratch, scratchFolder } from '../support/util/scratch-folder.ts';
+import { assertMentions } from '../support/util/mentions.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
 import { waitUntil } from '../support/util/wait.ts';
+import { createAgeKey } from '../support/backups/age.ts';
 import { helm, kubernetes } from '../support/tools/tools.ts';
 import { type Server, startServer } from './server.ts';
 
@@ -140,8 +142,8 @@ for (const [where, { blocks, store }] of Object.entries(CLOUDS)) {
     const here = { ...s3.env(), ...gcs.env };
     const { AWS_ACCESS_KEY_ID: _id, AWS_SECRET_ACCESS_KEY: _secret, ...servers } = here;
 
-    // Each shell needs the variable with the new store's values.
-    const [name = ''] = /^new=.*\n/m.exec(prepare) ?? [];
+    // Each shell needs the function with the new store's values.
+    const [name = ''] = /^new\(\).*\n/m.exec(prepare) ?? [];
 
     await addToOld(ZSTD);
     const job = await readPluginJob(`${prepare}${copy}`);
@@ -186,3 +188,32 @@ test('helm rollback leads back to the old bucket', async () => {
   const { BACKUP_STORE, BACKUP_COPY_STORE, AWS_ACCESS_KEY_ID } = await readVariables(job);
   assert.deepEqual([BACKUP_STORE, BACKUP_COPY_STORE, AWS_ACCESS_KEY_ID], [OLD, undefined, ACCESS_KEY]);
 });
+
+for (const version of ['3.22', '4.3'] as const)
+  test(`with Helm ${version}, the steps drop nothing of a values file that turns on encryption`, async () => {
+    const { recipient } = await createAgeKey(reader.path, `key-${version}.txt`);
+    const backup = {
+      store: OLD,
+      ageRecipients: [recipient],
+      files: ['/etc/kubernetes/pki'],
+      copy: { keepLast: 9 },
+    };
+    await writeFile(join(reader.path, 'values.yaml'), JSON.stringify({ backup }));
+    const [prepare = '', , ...steps] = readBlocks('docs/move-store.md', 'Steps');
+    const program = await helm(version);
+    for (const [index, name] of ['BACKUP_COPY_STORE', 'BACKUP_STORE'].entries()) {
+      const commands = `${/^new\(\).*\n/m.exec(prepare)?.[0]}${steps[index]}`
+        .replace('helm upgrade etcd-upkeep ./chart', `${program} upgrade etcd-upkeep ./chart -f values.yaml`)
+        .replaceAll(/(?:aws|kubectl etcd-upkeep) /g, ': ');
+      await runShell(commands);
+      const path = '--output=jsonpath={.spec.jobTemplate.spec.template.spec.containers[0].env}';
+      const variables: Container['env'] = JSON.parse(
+        await server.api.kubectl(NAMESPACE, 'get', 'cronjob/etcd-upkeep', path),
+      );
+      const env = Object.fromEntries(variables.map((one) => [one.name, one.value]));
+      assert.deepEqual([env[name], env['BACKUP_AGE_RECIPIENTS']], ['s3://new/etcd', recipient]);
+      assertMentions(env['BACKUP_FILES'], '/etc/kubernetes/pki');
+      if (index === 0) assert.equal(env['BACKUP_COPY_KEEP_LAST'], '9');
+    }
+    await runShell(`helm uninstall etcd-upkeep ${NAMESPACE}`);
+  });
