@@ -122,7 +122,12 @@ async function checkSecondStore(shared: Shared, isValid: boolean): Promise<Findi
 async function checkBackups(target: BackupTarget): Promise<Finding[]> {
   const { newest, problems } = await assessBackups(target, target.config.backup.timeoutMs);
   if (problems.length > 0) return problems.map(({ code, message }) => warned('backups', code, message));
-  return [passed('backups', `the newest is from ${formatNewest(newest)}`)];
+  return [
+    passed(
+      'backups',
+      `the newest is from ${formatNewest(newest)}${'time' in newest ? '; verify tests whether it is intact' : ''}`,
+    ),
+  ];
 }
 
 /** A bucket's policy can depend on the cluster's prefix. A directory can be tested without the cluster's name. */

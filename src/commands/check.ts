@@ -10,7 +10,8 @@ export const command = defineCommand({
   synopsis: '[--notify] [-o json]',
   help: `Reads the same variables as a run. Tests the members, the permissions, the
 certificates, the quota, the free space, and both stores. Warns if the backups
-are missing, overdue or unusable, and of a suspected data loss. If
+are missing or overdue, if the newest has the wrong size or manifest, and of a
+suspected data loss. Only verify finds damaged data in a backup. If
 BACKUP_AGE_IDENTITY_FILE is set, tests that the key fits the newest backup.
 
 Changes nothing in etcd. Writes a small probe file to each store, and deletes it

@@ -16,7 +16,7 @@ import { STORE_HELP } from '../cli/help.ts';
 import { type Columns, type CommandContext, formatOrDash, formatTable } from '../cli/output.ts';
 import { type KeepPolicy, readKeep } from '../config/config.ts';
 import { createEnvironmentReader } from '../config/environment.ts';
-import { loadStoreSettings } from '../config/settings.ts';
+import { isInKubernetes, loadStoreSettings } from '../config/settings.ts';
 import { readForCopy } from '../config/stores/copy-environment.ts';
 import { EXIT, formatDiagnostic, withCode } from '../errors.ts';
 import { readRecordedLosses, warnOfLoss } from '../repository/losses.ts';
@@ -105,10 +105,11 @@ async function listBackups(
   note(`${pluralize(backups.length, 'backup')} of ${cluster} in ${store.location}`);
   if (backups.length > MAX_MANIFESTS) note(`checked only the newest ${MAX_MANIFESTS}`);
   const encrypted = backups.filter((backup) => backup.encrypted).length;
+  const withKey = isInKubernetes(env)
+    ? 'them, add --identity FILE'
+    : 'or fetch them, set BACKUP_AGE_IDENTITY_FILE';
   if (encrypted > 0 && !env.BACKUP_AGE_IDENTITY_FILE)
-    note(
-      `${encrypted} ${encrypted === 1 ? 'is' : 'are'} encrypted: to verify or fetch them, set BACKUP_AGE_IDENTITY_FILE`,
-    );
+    note(`${encrypted} ${encrypted === 1 ? 'is' : 'are'} encrypted: to verify ${withKey}`);
   const rescues = backups.filter(({ rescue }) => rescue).map(({ name }) => name);
   if (rescues.length > 0) note(`rescue backups, which retention rules do not count: ${rescues.join(', ')}`);
   if (keep) note(`retention rules: ${formatRules(keep) || 'none, all backups are kept'}`);

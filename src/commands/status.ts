@@ -30,6 +30,7 @@ import {
   readRecentRescue,
   STORE_TIMEOUT_MS,
 } from './status/answer.ts';
+import { readLastDrill } from './status/drill.ts';
 
 export const command = defineCommand({
   summary: 'show the members, and what a run would do',
@@ -38,7 +39,8 @@ export const command = defineCommand({
 A step shows maybe ("conditional": true in JSON) if it depends on how much space
 the compaction frees, or on the file size that the run measures.
 The last lines show a rescue of the past day, the newest backup, and whether
-etcd or its backups need an action. The backups do not affect the exit code.`,
+etcd or its backups need an action. The backups do not affect the exit code.
+It reads their manifests, but not their data: verify does that.`,
   options: { output: OUTPUT },
   flags: ETCD_FLAGS,
   reportsErrorsOnStdout: true,
@@ -60,10 +62,12 @@ etcd or its backups need an action. The backups do not affect the exit code.`,
     ]);
     const plan = createPlan(cluster, config);
     const report = buildStatusReport(cluster, plan, config);
+    const lastDrill = readLastDrill(env);
     const answer = {
       newestBackup: backups.newest,
       lastRescue,
-      verdict: chooseVerdict(cluster, plan, config, { ...backups, isFull }),
+      lastDrill,
+      verdict: chooseVerdict(cluster, plan, config, { ...backups, isFull, lastDrill }),
     };
     for (const warning of config.warnings) warn(warning);
     print(

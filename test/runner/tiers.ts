@@ -94,6 +94,7 @@ export const TIERS = {
       'kubeadm-advice.long',
       'kubeadm-burst.long',
       'kubeadm-dead-node.long',
+      'kubeadm-drill.long',
       'kubeadm-node-disks.long',
       'kubeadm-nospace.long',
       'kubeadm-older-backup.long',

@@ -19,6 +19,7 @@ import { openStore } from '../../storage/open.ts';
 import type { Store } from '../../storage/store.ts';
 import { DAY_MS, withAbort } from '../../util/async.ts';
 import { formatWhen, pluralize } from '../../util/format.ts';
+import { describeDrill, type LastDrill } from './drill.ts';
 
 // The last lines of `status`, which answer an operator's first question.
 
@@ -59,6 +60,9 @@ interface Verdict {
   code?: Code;
 }
 
+const DRILL_FAILED =
+  'the last drill failed. See why with kubectl etcd-upkeep runs, fix that (docs/drill.md#drill-failures), and start another drill';
+
 const act = (reason: string): Verdict => ({ needsAction: true, reason });
 
 /** Names the most urgent problem of the cluster or its backups, or a usage of which a run would warn. */
@@ -66,7 +70,7 @@ export function chooseVerdict(
   cluster: ClusterStatus,
   plan: Plan,
   config: Config,
-  backups: BackupState & { isFull: boolean },
+  backups: BackupState & { isFull: boolean; lastDrill?: LastDrill | undefined },
 ): Verdict {
   const { steps } = predictRun(cluster, plan, config);
   const [problem] = plan.problems;
@@ -76,6 +80,8 @@ export function chooseVerdict(
   if (steps.disarm.code === 'step-disabled') return act(steps.disarm.reason);
   const [backupProblem] = backups.problems;
   if (backupProblem) return { ...act(backupProblem.message), code: backupProblem.code };
+  const { lastDrill: drill } = backups;
+  if (drill?.result === 'failed') return { ...act(DRILL_FAILED), ...(drill.code && { code: drill.code }) };
   for (const [name, step] of Object.entries(steps))
     if (!step.do && step.status === 'refused')
       return act(`a run would refuse the ${name} step (etcd-upkeep help ${step.code})`);
@@ -102,11 +108,12 @@ function describeRescue({ name, startedAt, node, cause = '' }: Rescue, config: C
 interface Answer {
   newestBackup: NewestBackup;
   lastRescue: Rescue | undefined;
+  lastDrill: LastDrill | undefined;
   verdict: Verdict;
 }
 
 export function formatAnswer(
-  { newestBackup, lastRescue, verdict }: Answer,
+  { newestBackup, lastRescue, lastDrill, verdict }: Answer,
   config: Config,
   width?: number,
 ): string {
@@ -114,6 +121,7 @@ export function formatAnswer(
   return formatRows(
     [
       ...(lastRescue ? [[`Last rescue: ${describeRescue(lastRescue, config)}`]] : []),
+      ...(lastDrill ? [[`Last drill: ${describeDrill(lastDrill)}`]] : []),
       [`Newest backup: ${formatNewest(newestBackup)}`],
       [`${action}: ${formatWithCode(verdict.reason, verdict.code)}`],
     ],

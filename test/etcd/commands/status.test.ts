@@ -107,6 +107,20 @@ test('status ends with the newest backup that it can see, and with a verdict', a
   assert.equal((await runJson(['status'], env)).newestBackup.name, backup?.name);
   assert.match((await run(['status'], env)).stdout, /\nNewest backup: .* ago.*\nNo action needed: .*\n$/);
 
+  const time = '2027-01-03T04:00:00Z';
+  const answers = [];
+  for (const drill of [`${time} failed backup-damaged`, `${time} failed `, `${time} passed `, '- off', 'x']) {
+    const { lastDrill, verdict } = await runJson(['status'], { ...env, ETCD_UPKEEP_LAST_DRILL: drill });
+    answers.push([lastDrill, verdict.needsAction, verdict.code]);
+  }
+  assert.deepEqual(answers, [
+    [{ result: 'failed', time, code: 'backup-damaged' }, true, 'backup-damaged'],
+    [{ result: 'failed', time }, true, undefined],
+    [{ result: 'passed', time }, false, undefined],
+    [{ result: 'off' }, false, undefined],
+    [undefined, false, undefined],
+  ]);
+
   const { members } = empty;
   const nearlyFull = await runJson(['status'], {
     ...env,
