@@ -16,7 +16,7 @@ const SERVICES: readonly Service[] = [
   },
   {
     // Cronitor, `/p/API-KEY/MONITOR?state=complete`
-    isAt: ({ hostname }) => hostname === 'cronitor.link',
+    isAt: ({ hostname }) => /^(eu\.)?cronitor\.link$/.test(hostname),
     failure: (exitCode) => ({ state: 'fail', message: describeExit(exitCode) }),
   },
   {

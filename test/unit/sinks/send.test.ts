@@ -121,6 +121,11 @@ const SERVICES: Record<string, [url: string, success: string, failure: string]> 
     'GET http://cronitor.link/p/KEY/etcd?state=complete',
     'GET http://cronitor.link/p/KEY/etcd?state=fail&message=etcd-upkeep+exited+with+4',
   ],
+  'Cronitor in Europe': [
+    'http://eu.cronitor.link/p/KEY/etcd?state=complete',
+    'GET http://eu.cronitor.link/p/KEY/etcd?state=complete',
+    'GET http://eu.cronitor.link/p/KEY/etcd?state=fail&message=etcd-upkeep+exited+with+4',
+  ],
   "Dead Man's Snitch": [
     'http://nosnch.in/TOKEN',
     'GET http://nosnch.in/TOKEN',
