@@ -1,5 +1,5 @@
 import { type Code, CODES, explainCode } from '../codes.ts';
-import { type ChatService, findChatService, type SinksConfig } from '../config/sinks.ts';
+import { findChatService, type SinksConfig } from '../config/sinks.ts';
 import type { Diagnostic } from '../errors.ts';
 import { escapeControls, shortenText, stringifyJson } from '../util/format.ts';
 import type { Redactor } from '../util/redact.ts';
@@ -44,7 +44,7 @@ export function notify(
           signal: AbortSignal.any([shutdown, AbortSignal.timeout(NOTIFY_TIMEOUT_MS)]),
           maxWaitMs: MAX_WAIT_MS,
         };
-    const body = stringifyJson(buildPayload(redactor.data(notification), findChatService(target)));
+    const body = stringifyJson(buildPayload(redactor.data(notification), target));
     return post({ url: target, body, contentType: 'application/json' }, { ...limits, proxies, isChat: true });
   });
 }
@@ -67,7 +67,7 @@ const pointToHelp = (text: string, codes: readonly Code[]): string =>
 /** Discord's flag for a message without link previews. */
 const SUPPRESS_EMBEDS = 4;
 
-function buildPayload(notification: Notification, service: ChatService | undefined): object {
+function buildPayload(notification: Notification, url: URL): object {
   const { command, cluster, summary, nextStep, codes = [], report } = notification;
   const where = cluster === undefined ? '' : ` on ${toPlainText(cluster, MAX_CLUSTER)}`;
   const plainSummary = toPlainText(pointToHelp(summary, codes), MAX_SUMMARY);
@@ -81,12 +81,15 @@ function buildPayload(notification: Notification, service: ChatService | undefin
     ...(codes.length === 0 ? [] : [`Code: ${formatCodes(codes)} (etcd-upkeep help ${codes[0]})`]),
   ];
   const text = lines.join('\n');
+  const service = findChatService(url);
   // Google Chat rejects unknown fields.
   if (service === 'Google Chat') return { text };
   if (service === 'Feishu') return { msg_type: 'text', content: { text } };
   if (service === 'DingTalk' || service === 'WeCom') return { msgtype: 'text', text: { content: text } };
   if (service === 'Discord')
     return { text, report, content: text, allowed_mentions: { parse: [] }, flags: SUPPRESS_EMBEDS };
+  // Gotify has no host of its own, and requires this field.
+  if (url.pathname.endsWith('/message')) return { text, report, message: text };
   if (service !== 'Teams') return { text, report };
   // The workflow templates of Teams post only Adaptive Cards.
   const body = lines.map((line) => ({ type: 'TextBlock', text: line, wrap: true }));

@@ -78,15 +78,19 @@ test('each chat service gets the fields that it needs', async () => {
     '/open-apis/bot/v2/hook/token',
     '/robot/send?access_token=t',
     '/cgi-bin/webhook/send?key=k',
+    '/gotify/message?token=t',
+    '/hook',
   ])
     await send({ NOTIFY_WEBHOOK_URL: `${hook.origin}${path}` });
-  const [google, discord, teams, feishu, dingTalk, weCom] = hook.take();
+  const [google, discord, teams, feishu, dingTalk, weCom, gotify, other] = hook.take();
   const text = String(google?.text);
   assertMentions(text, PROBLEM.summary, 'QUOTA_BYTES');
   assert.partialDeepStrictEqual(feishu, { msg_type: 'text', content: { text } });
   for (const payload of [dingTalk, weCom])
     assert.deepEqual(payload, { msgtype: 'text', text: { content: text } });
   assert.deepEqual(google, { text });
+  assert.deepEqual(other, { text, report: PROBLEM.report });
+  assert.deepEqual(gotify, { ...other, message: text });
   assert.partialDeepStrictEqual(discord, { content: text, allowed_mentions: { parse: [] } });
   const content = {
     type: 'AdaptiveCard',
