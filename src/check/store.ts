@@ -15,8 +15,14 @@ import { previewRetention, withStoreLimit } from '../run/preview.ts';
 import { checkReserve, findReserves } from '../run/space/reserve.ts';
 import { findSpaceWarning, predictShortage } from '../run/space/warn.ts';
 import { openStore } from '../storage/open.ts';
-import { isStoreError, RetainedError, type Store } from '../storage/store.ts';
-import { HOUR_MS } from '../util/async.ts';
+import {
+  invisibleFileError,
+  isStoreError,
+  READ_BACK_WAIT,
+  RetainedError,
+  type Store,
+} from '../storage/store.ts';
+import { HOUR_MS, poll } from '../util/async.ts';
 import { formatBytes, pluralize } from '../util/format.ts';
 import { attempt, failed, failedWith, type Finding, passed, skipped, warned } from './finding.ts';
 
@@ -210,7 +216,13 @@ async function writeUnread(store: Store, name: string): Promise<void> {
 }
 
 async function readProbe(probe: Probe): Promise<Finding> {
-  const text = await request(probe, (store) => store.readText(probe.name));
+  const text = await request(probe, async (store) => {
+    for await (const _ of poll({ ...READ_BACK_WAIT, signal: probe.signal })) {
+      const found = await store.readText(probe.name);
+      if (found !== undefined) return found;
+    }
+    throw invisibleFileError(`${store.location}/${probe.name}`);
+  });
   if (text === PROBE_TEXT) return passed(`${probe.label} read`, 'read the probe back');
   const damage = `${probe.probeStore.location} did not return what was written. Check its disk, or the server and its proxies`;
   return toFinding(

@@ -193,6 +193,16 @@ export const nameTakenError = (location: string): StoreError =>
     'Check which program writes there. Nothing is ever overwritten',
   );
 
+/** Some providers show a new object to a read only after a few seconds. */
+export const READ_BACK_WAIT = { timeoutMs: 10_000, pauseMs: 250, maxPauseMs: 1000 };
+
+export const invisibleFileError = (location: string): StoreError =>
+  new StoreError(
+    'other',
+    `${location} was written, but the store still does not have it after ${READ_BACK_WAIT.timeoutMs / 1000} s`,
+    'Check the server, and turn off the cache of a proxy or CDN in front of it',
+  );
+
 export const isStoreError = (error: unknown, code: StoreErrorCode): boolean =>
   error instanceof StoreError && error.code === code;
 

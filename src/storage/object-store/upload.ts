@@ -1,9 +1,16 @@
 import { randomUUID } from 'node:crypto';
-import { pause, waitForAll, withAbort } from '../../util/async.ts';
+import { pause, poll, waitForAll, withAbort } from '../../util/async.ts';
 import { limitBytes } from '../../util/bounded.ts';
 import { formatBytes } from '../../util/format.ts';
-import type { Chunks } from '../../util/streams.ts';
-import { isStoreError, nameTakenError, type PendingFile, StoreError } from '../store.ts';
+import type { BorrowedChunk } from '../../util/streams.ts';
+import {
+  invisibleFileError,
+  isStoreError,
+  nameTakenError,
+  type PendingFile,
+  READ_BACK_WAIT,
+  StoreError,
+} from '../store.ts';
 import {
   type BucketObject,
   formatObjectUrl,
@@ -133,14 +140,28 @@ export class ObjectUpload<Client extends ObjectClient, Start> implements Pending
     this.#slots.length = 0;
   }
 
-  read(): Chunks {
+  async *read(): AsyncGenerator<BorrowedChunk, void> {
+    const url = formatObjectUrl(this.#object);
     const tooLongError = () =>
       new StoreError(
         'damaged',
-        `${formatObjectUrl(this.#object)} is longer than what was written`,
+        `${url} is longer than what was written`,
         'This store cannot be trusted: check the server and any proxies in between',
       );
-    return limitBytes(this.#service.read(this.#object, this.#signal), this.#written, tooLongError);
+    let hasBegun = false;
+    for await (const _ of poll({ ...READ_BACK_WAIT, signal: this.#signal })) {
+      const chunks = this.#service.read(this.#object, this.#signal);
+      try {
+        for await (const chunk of limitBytes(chunks, this.#written, tooLongError)) {
+          hasBegun = true;
+          yield chunk;
+        }
+        return;
+      } catch (error) {
+        if (hasBegun || !isStoreError(error, 'not-found')) throw error;
+      }
+    }
+    throw invisibleFileError(url);
   }
 
   publish(): Promise<void> {
@@ -207,6 +228,8 @@ export class ObjectUpload<Client extends ObjectClient, Start> implements Pending
   async #removeOwnObject(timeout: AbortSignal): Promise<void> {
     if (this.#state === 'writing') return;
     const found = await this.#service.stat(this.#object, timeout);
-    if (found?.uploadId === this.#id) await this.#service.remove(this.#object, timeout, found.version);
+    // A published object that is not visible yet would otherwise appear later, and stay.
+    const isOwn = found === undefined ? this.#state === 'published' : found.uploadId === this.#id;
+    if (isOwn) await this.#service.remove(this.#object, timeout, found?.version);
   }
 }

@@ -34,6 +34,7 @@ testCloudRuns(share(await startEtcdAndCloud('azblob://backups/etcd', share(await
   transientFaults: {
     'one 503 for each operation': injectAt(/./, BUSY, 0, 1),
     'a reset upload': injectAt('block', { kind: 'reset' }, 1, 2),
+    'a blob that appears late': injectAt('read', refuse(404, 'BlobNotFound'), 0, 2),
     'a cut download': injectAt('read', { kind: 'cut', at: 5_000_000 }, 0, 1),
   },
 });

@@ -35,6 +35,7 @@ testCloudRuns(share(await startEtcdAndCloud('gs://backups/etcd', share(await sta
   transientFaults: {
     // The emulator completes an upload when it is asked for its state, so session.test.ts covers the parts.
     'one 503 for each other operation': injectAt(/^(?!part)/, BUSY, 0, 1),
+    'an object that appears late': injectAt('read', refuse(404, 'notFound'), 0, 2),
     'a cut download': injectAt('read', { kind: 'cut', at: 5_000_000 }, 0, 1),
   },
 });
