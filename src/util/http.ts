@@ -14,6 +14,7 @@ import { isIP, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { callbackify } from 'node:util';
 import { getErrorCode } from '../errors.ts';
+import { extendNoProxy } from './node-workarounds/no-proxy.ts';
 import { PENDING_SOCKET, tieToRequest } from './node-workarounds/pending-socket.ts';
 import { findSameNameCas, createTrust, toServerName, withTrust } from './trust.ts';
 
@@ -115,7 +116,7 @@ export interface Proxies {
   readonly http?: Proxy | undefined;
   /** The proxy for https:// URLs. */
   readonly https?: Proxy | undefined;
-  /** The hosts that are reached without a proxy, in the format that Node's agents take as `NO_PROXY`. */
+  /** The hosts that are reached without a proxy: Node's format of `NO_PROXY`, and networks. */
   readonly direct: string;
 }
 
@@ -132,7 +133,9 @@ export function createAgents(proxies: Proxies | undefined, options: AgentOptions
     NO_PROXY: proxies.direct,
   };
   const all = { ...options, maxSockets: Infinity, ...createTrust(options.ca), ...(proxyEnv && { proxyEnv }) };
-  return { httpAgent: new HttpAgent(all), httpsAgent: new TlsAgent(all) };
+  const agents = { httpAgent: new HttpAgent(all), httpsAgent: new TlsAgent(all) };
+  for (const agent of Object.values(agents)) extendNoProxy(agent);
+  return agents;
 }
 
 type ConnectionArguments = Parameters<HttpsAgent['createConnection']>;
