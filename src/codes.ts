@@ -86,7 +86,7 @@ export const CODE_GROUPS = {
     'quota-nearly-full': ['A database is close to its quota.', 'Follow the complete warning in the log. Do not run `etcdctl defrag`, which [can grow the file](configuration.md#the-size-after-a-defragmentation). See [Prevention](operations.md#prevention).'],
     'objects-deleted': ['The guard deleted `GUARD_EXPENDABLE` objects to end NOSPACE.', 'None. The rescue backup has them.'],
     'lock-unavailable': ['The cluster takes no writes, so the run has no lock.', 'Do not start another run meanwhile.'],
-    'sink-failed': ['Metrics, a heartbeat or a notification were not delivered.', 'Check the URL or path, `clusterName`, `networkPolicy` and [DNS](install.md#services-on-the-host-network).'],
+    'sink-failed': ['Metrics, a heartbeat or a notification were not delivered.', 'Check the URL or path, [its CA](monitoring.md#a-private-ca), `clusterName`, `networkPolicy` and [DNS](install.md#services-on-the-host-network).'],
   },
   skipped: {
     'step-disabled': ['A setting or the command turns this step off.', 'None, unless the setting is a mistake.'],

@@ -15,6 +15,7 @@ import {
 } from '../util/http.ts';
 import { getAt, getString, tryParseJson } from '../util/json.ts';
 import { createRedactor } from '../util/redact.ts';
+import { ADD_CA, UNKNOWN_ISSUER } from '../util/trust.ts';
 import packageJson from '../../package.json' with { type: 'json' };
 
 interface Message {
@@ -146,10 +147,13 @@ function noResponseError(url: URL, error: unknown, { signal, proxies, isChat }: 
   if (signal.aborted && !isConnectError(error)) return new PostError(`${host} ${explainAbort(signal)}`);
   // For a host with several addresses, the first one's error is enough.
   const first: unknown = error instanceof AggregateError ? (error.errors[0] ?? error) : error;
-  const fault = isChat ? (getErrorCode(error) ?? 'network error') : formatError(first);
+  const code = getErrorCode(error) ?? 'network error';
+  if (UNKNOWN_ISSUER.test(code))
+    return new PostError(`the certificate of ${host} is not trusted (${code}). ${ADD_CA}`);
+  const fault = isChat ? code : formatError(first);
   const advice = error instanceof Error ? adviseOnServiceName(error) : undefined;
   const why = describeProxyFault(error, proxies) ?? (advice ? `${fault}. ${advice}` : fault);
-  const isRetryable = !isConnectError(error) && !TLS_ERROR.test(getErrorCode(error) ?? '');
+  const isRetryable = !isConnectError(error) && !TLS_ERROR.test(code);
   return new PostError(`${host} could not be reached: ${why}`, { isRetryable });
 }
 

@@ -16,7 +16,7 @@ import { callbackify } from 'node:util';
 import { getErrorCode } from '../errors.ts';
 import { extendNoProxy } from './node-workarounds/no-proxy.ts';
 import { PENDING_SOCKET, tieToRequest } from './node-workarounds/pending-socket.ts';
-import { findSameNameCas, createTrust, toServerName, withTrust } from './trust.ts';
+import { findSameNameCas, createTrust, toServerName, trustSystemCas, withTrust } from './trust.ts';
 
 interface HttpRequest {
   /** Defaults to `GET`. */
@@ -133,6 +133,8 @@ export function createAgents(proxies: Proxies | undefined, options: AgentOptions
     NO_PROXY: proxies.direct,
   };
   const all = { ...options, maxSockets: Infinity, ...createTrust(options.ca), ...(proxyEnv && { proxyEnv }) };
+  // Node connects to a proxy without the agent's CAs.
+  if ([proxies?.http, proxies?.https].some((proxy) => proxy?.url.startsWith('https:'))) trustSystemCas();
   const agents = { httpAgent: new HttpAgent(all), httpsAgent: new TlsAgent(all) };
   for (const agent of Object.values(agents)) extendNoProxy(agent);
   return agents;
@@ -154,6 +156,7 @@ class TlsAgent extends HttpsAgent {
 
   override createConnection(...[options, callback]: ConnectionArguments) {
     const { request } = this;
+    if (options.ca === undefined) trustSystemCas();
     if (callback === undefined || !this.hasSameNameCas) return this.open(request, options, callback);
     const { ca } = this.options;
     callbackify(() => withTrust(ca, (trust) => this.openVerified(request, { ...options, ...trust })))(

@@ -1,12 +1,12 @@
 import { X509Certificate } from 'node:crypto';
-import { getCACertificates, type SecureContextOptions } from 'node:tls';
+import { getCACertificates, type SecureContextOptions, setDefaultCACertificates } from 'node:tls';
 import { getErrorCode } from '../errors.ts';
 
 type Certificates = SecureContextOptions['ca'];
 
 /** Node's TLS options that select the CAs that a connection trusts. */
 export interface Trust {
-  /** Defaults to Node's CAs and NODE_EXTRA_CA_CERTS. */
+  /** Defaults to the CAs of `trustSystemCas`. */
   readonly ca?: Certificates;
   readonly allowPartialTrustChain: true;
 }
@@ -19,6 +19,24 @@ export const createTrust = (ca: Certificates): Trust => ({
   ...(ca !== undefined && { ca }),
   allowPartialTrustChain: true,
 });
+
+/** Node's own CAs, because an image may have none, NODE_EXTRA_CA_CERTS, and the system's, including SSL_CERT_FILE. */
+export const listDefaultCas = (): string[] => [
+  ...new Set([...getCACertificates('default'), ...getCACertificates('system')]),
+];
+
+let trustsSystemCas = false;
+
+/** Makes those CAs Node's default. That takes up to 100 ms, so call it only for a connection without a CA of its own. */
+export function trustSystemCas(): void {
+  if (!trustsSystemCas) setDefaultCACertificates(listDefaultCas());
+  trustsSystemCas = true;
+}
+
+/** The next step if none of the default CAs has signed a certificate. */
+export const ADD_CA =
+  'Set NODE_EXTRA_CA_CERTS to the file of its CA, or of the CA of a proxy that decrypts TLS (in the chart: extraEnv, ' +
+  'extraVolumes and extraVolumeMounts; see docs/monitoring.md#a-private-ca)';
 
 /** The TLS server name for a host name. It must not end in a dot (RFC 6066), or servers in Go refuse the handshake. */
 export const toServerName = (host: string): string => host.replace(/\.$/, '');
@@ -46,7 +64,7 @@ export async function withTrust<T>(ca: Certificates, open: (trust: Trust) => Pro
 }
 
 /** Node's error codes for a certificate that no trusted CA issued. */
-const UNKNOWN_ISSUER = /^CERT_SIGNATURE_FAILURE$|^UNABLE_TO_|SELF_SIGNED/;
+export const UNKNOWN_ISSUER = /^CERT_SIGNATURE_FAILURE$|^UNABLE_TO_|SELF_SIGNED/;
 
 /** Whether the error or its cause has such a code. */
 const hasCode = (error: unknown, code: RegExp): boolean =>

@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
-import { checkServerIdentity, getCACertificates } from 'node:tls';
+import { checkServerIdentity } from 'node:tls';
 import type { Config } from '../../config/config.ts';
-import { toServerName } from '../../util/trust.ts';
+import { listDefaultCas, toServerName } from '../../util/trust.ts';
 
 export type TlsSettings = Config['etcd']['tls'];
 
@@ -18,7 +18,7 @@ interface TlsOptions {
 /** The CA to trust, and the client certificate to send, for a request to this endpoint. */
 export function buildTlsOptions(endpoint: string | URL, tls: TlsSettings): TlsOptions {
   return {
-    ca: getTrustedCas(tls),
+    ca: tls?.ca ?? Buffer.from(listDefaultCas().join('\n')),
     ...(tls?.cert && { cert: tls.cert }),
     ...(tls?.key && { key: tls.key }),
     // An IP address must not be sent as a server name (RFC 6066). The certificate is still checked against it.
@@ -35,10 +35,6 @@ const acceptAliases =
     aliases.some((name) => checkServerIdentity(name, certificate) === undefined)
       ? undefined
       : checkServerIdentity(host, certificate);
-
-/** The given CA; by default the CAs of the system and those of Node, because an image may have none. */
-const getTrustedCas = (tls: TlsSettings): Buffer =>
-  tls?.ca ?? Buffer.from([...getCACertificates('system'), ...getCACertificates('default')].join('\n'));
 
 /** The IP address in an endpoint; undefined if it has a host name. */
 export function extractIpAddress(endpoint: string | URL): string | undefined {

@@ -2,6 +2,7 @@ import { Failure, formatError, isBug } from '../../errors.ts';
 import { TooManyBytes } from '../../util/bounded.ts';
 import { formatBytes } from '../../util/format.ts';
 import { adviseOnServiceName, describeProxyFault, type Proxies } from '../../util/http.ts';
+import { ADD_CA } from '../../util/trust.ts';
 import {
   formatErrorDetails,
   getErrorName,
@@ -103,11 +104,7 @@ function explainNetwork({ addressVariables }: ErrorExplainer, error: Error): Exp
       `Check http:// and https:// in ${addressVariables}`,
     ];
   if (/CERT|SELF_SIGNED|^INVALID_|^UNABLE_TO_|^ERR_TLS/.test(code))
-    return [
-      'unreachable',
-      "the server's certificate is not trusted",
-      'Set NODE_EXTRA_CA_CERTS to the file of its CA, or of the CA of a proxy that decrypts TLS',
-    ];
+    return ['unreachable', "the server's certificate is not trusted", ADD_CA];
   return [
     'unreachable',
     'the server could not be reached, or the connection broke',

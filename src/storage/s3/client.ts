@@ -16,6 +16,7 @@ import type {
 } from '../../config/stores/s3-store.ts';
 import { withAbort } from '../../util/async.ts';
 import { createAgents } from '../../util/http.ts';
+import { listDefaultCas } from '../../util/trust.ts';
 import {
   type BucketDirectory,
   type BucketObject,
@@ -130,7 +131,7 @@ function toOwnClientConfig({ endpoint, checksums, credentials }: S3OwnSettings =
 /** As with the AWS command, the bundle replaces the public roots. Those of NODE_EXTRA_CA_CERTS stay. */
 function listTrustedCertificates(access: S3Access | undefined): { ca?: string[] } {
   if (access?.ca === undefined) return {};
-  return { ca: [access.ca, ...getCACertificates(access.own?.keepsPublicCas ? 'default' : 'extra')] };
+  return { ca: [access.ca, ...(access.own?.keepsPublicCas ? listDefaultCas() : getCACertificates('extra'))] };
 }
 
 /** S3's minimum for every part but the last, and its maximum number. Its limit of 5 TiB for an object is never reached. */
