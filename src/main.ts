@@ -1,4 +1,6 @@
+import { readFile } from 'node:fs/promises';
 import { enableCompileCache } from 'node:module';
+import { setDefaultAutoSelectFamilyAttemptTimeout } from 'node:net';
 import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -41,6 +43,12 @@ process.on('exit', collectGarbage);
 // before the first request to etcd. The image sets NODE_COMPILE_CACHE instead, and an installed package writes nothing.
 if (import.meta.filename.endsWith('.ts'))
   enableCompileCache(fileURLToPath(new URL('../.cache/compile', import.meta.url)));
+
+// Node abandons an address of a name for the next one after 500 ms, which is less than a round trip on some links.
+setDefaultAutoSelectFamilyAttemptTimeout(1500);
+// glibc waits 5 s for a lost query or a dead name server, which is the entire dial timeout. This keeps its total of 10 s.
+if (!/^options.*\btimeout:/m.test(await readFile('/etc/resolv.conf', 'utf8').catch(() => '')))
+  process.env['RES_OPTIONS'] ??= 'timeout:2 attempts:5';
 
 const say = (text: string) => new Promise((done) => process.stderr.write(`${text}\n`, done));
 

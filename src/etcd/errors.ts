@@ -1,5 +1,6 @@
 import { type Code, explainCode } from '../codes.ts';
 import { ExplainedError, Failure, formatError, isBug, withCode } from '../errors.ts';
+import { extractIpAddress } from './client/tls.ts';
 
 /** The error of one call to one member: a code for decisions, and a complete message for people. */
 export class EtcdError extends ExplainedError {
@@ -98,8 +99,13 @@ export const statusError = (status: GrpcStatus, cause?: unknown): EtcdError =>
 export const connectError = (error: Error): EtcdError =>
   explainedError('unreachable', formatError(error), error);
 
-export const dialTimeoutError = (timeoutMs: number): EtcdError =>
-  new EtcdError('timeout', `no connection within ${timeoutMs / 1000} s`);
+/** No connection was open in time, so the cause is neither a certificate nor a password. */
+export class DialTimeout extends EtcdError {
+  constructor(endpoint: string, timeoutMs: number) {
+    const lookup = extractIpAddress(endpoint) ? '' : ', including the DNS lookup';
+    super('timeout', `no connection within ${timeoutMs / 1000} s${lookup}`);
+  }
+}
 
 /** The failure of a run that lacks a permission in etcd. `where`: the endpoint, or the key. */
 export function accessDeniedError(where: string, error: EtcdError): Failure {
@@ -126,9 +132,12 @@ export function noEndpointError(failed: readonly EndpointError[]): Failure {
   const known = failed
     .map(({ error }) => error)
     .find(({ errorCode }) => errorCode !== 'member-unreachable' && errorCode !== 'etcd-request-failed');
+  const more = failed.some(({ error }) => error instanceof DialTimeout)
+    ? 'Also check firewalls and name servers. If those are only slow, raise ETCDCTL_DIAL_TIMEOUT'
+    : 'With https, also check ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY';
   const advice = known
     ? adviseOnEndpoint(known)
-    : 'Check that etcd is running and the endpoints are correct. With https, also check ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY';
+    : `Check that etcd is running and the endpoints are correct. ${more}`;
   const message = `no endpoint in ETCDCTL_ENDPOINTS responded: ${formatEndpointErrors(failed)}. ${advice}`;
   return new Failure('unreachable', known?.errorCode ?? 'etcd-unreachable', message);
 }

@@ -5,7 +5,7 @@ import { Etcd3 } from 'etcd3';
 import type { Config } from '../../config/config.ts';
 import { isTls, lowersProtection } from '../../config/etcd.ts';
 import { withAbort, withTimeout } from '../../util/async.ts';
-import { dialTimeoutError, EtcdError, ignoreDisabledAuth, toEtcdError } from '../errors.ts';
+import { DialTimeout, EtcdError, ignoreDisabledAuth, toEtcdError } from '../errors.ts';
 import { encodeMessage, Message, STATUS_METHOD } from '../grpc/message.ts';
 import type { ClusterStatus } from '../types.ts';
 import { retryRepeatable } from './responses.ts';
@@ -184,7 +184,7 @@ export class Connection {
     this.signal.throwIfAborted();
     const connected = withTimeout(
       dialTimeoutMs,
-      () => dialTimeoutError(dialTimeoutMs),
+      () => new DialTimeout(this.endpoint, dialTimeoutMs),
       () => this.#client.pool.withConnection('Maintenance', ({ client }) => waitForReady(client)),
       this.#closed.signal,
     );

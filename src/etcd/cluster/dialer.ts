@@ -5,6 +5,7 @@ import { listMembers } from '../client/maintenance.ts';
 import { readStatus, readStatusOnce, hasLeader } from '../client/status.ts';
 import {
   accessDeniedError,
+  DialTimeout,
   EtcdError,
   formatEndpointErrors,
   ignoreEtcdError,
@@ -223,7 +224,8 @@ export async function noResponseError(
   if (kine) return kineError(kine.endpoint);
   const reasons = formatEndpointErrors(failed);
   if (failed.some(({ error }) => error.code === 'no-member')) return noMemberError(reasons);
-  if (settings.credentials && (await isAliveWithoutPassword(settings, signal)))
+  const mayHaveConnected = failed.some(({ error }) => !(error instanceof DialTimeout));
+  if (settings.credentials && mayHaveConnected && (await isAliveWithoutPassword(settings, signal)))
     return passwordUncheckedError(reasons);
   return noEndpointError(failed);
 }

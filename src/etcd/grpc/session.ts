@@ -15,7 +15,7 @@ import { type MemberTarget, parseMemberStatus } from '../client/status.ts';
 import { buildTlsOptions } from '../client/tls.ts';
 import {
   connectError,
-  dialTimeoutError,
+  DialTimeout,
   EtcdError,
   ignoreDisabledAuth,
   statusError,
@@ -179,7 +179,7 @@ async function dial({ endpoint, settings, signal }: MemberTarget, tls: Connectio
   try {
     await withTimeout(
       ms,
-      () => dialTimeoutError(ms),
+      () => new DialTimeout(endpoint, ms),
       () => wire.waitUntilOpen(),
       signal,
     );
