@@ -136,6 +136,8 @@ function checkStored({ headers }: Response, body: Uint8Array, stored: boolean): 
 const TAG = String.raw`<(?:[\w.-]{1,40}:)?`;
 /** The SDK takes everything except `true`, for example ` true `, for the end of a list. */
 const UNCLEAR_END = new RegExp(`${TAG}IsTruncated(?!>(?:true|false)</)`, 'i');
+/** A server that misses the bucket in a request lists its buckets. That list can have IsTruncated, and would count as empty. */
+const BUCKET_LIST = new RegExp(`${TAG}(?:ListAllMy)?Buckets`);
 
 function checkXml(command: string, response: Response, body: Uint8Array, elements: readonly string[]): void {
   if (body.length === 0 && command === COMPLETION) return; // S3 broke off; the SDK recognises it, and tries again
@@ -147,6 +149,7 @@ function checkXml(command: string, response: Response, body: Uint8Array, element
     return;
   }
   const text = Buffer.from(body).toString('latin1');
+  if (BUCKET_LIST.test(text)) throw new NotS3Response('it responded with its list of buckets');
   if (!new RegExp(String.raw`${TAG}(?:${elements.join('|')})[\s/>]`).test(text))
     throw new NotS3Response(`its response has no ${elements.join(' or ')}`);
   if (UNCLEAR_END.test(text))

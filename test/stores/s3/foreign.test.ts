@@ -17,6 +17,11 @@ const PAGES: Record<string, Extract<Fault, { kind: 'page' }>> = {
     body: '<?xml version="1.0"?><html xmlns="http://www.w3.org/1999/xhtml"><body/></html>',
     headers: { 'content-type': 'application/xhtml+xml' },
   },
+  'its list of buckets': {
+    kind: 'page',
+    body: '<ListAllMyBucketsResult><IsTruncated>false</IsTruncated><Buckets><Bucket><Name>backups</Name></Bucket></Buckets></ListAllMyBucketsResult>',
+    headers: { 'content-type': 'application/xml' },
+  },
   JSON: { kind: 'page', body: '{"status":"ok"}', headers: { 'content-type': 'application/json' } },
   nothing: { kind: 'page', body: '', headers: {} },
   'that there is no such page': { kind: 'page', status: 404 },
@@ -75,6 +80,12 @@ test("the name of a response's root element does not matter", async () => {
   await upload(store, NAME, Buffer.alloc(6 * MIB));
   assert.deepEqual(await listNames(store), [NAME]);
   assert.deepEqual(await store.removeLeftovers(0, () => true), []);
+});
+
+test('a name that looks like a list of buckets is listed', async () => {
+  await server.put('etcd/prod/<Buckets>', 'of another');
+  await upload(store, NAME, Buffer.alloc(10));
+  assert.ok((await listNames(store)).includes(NAME));
 });
 
 test('a listing that is cut, or that is part of a web page, is not a listing', async () => {
