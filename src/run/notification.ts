@@ -5,7 +5,9 @@ import { EXIT } from '../errors.ts';
 import type { Notification } from '../sinks/notify.ts';
 import { openRegular } from '../util/bounded.ts';
 import { stringifyJson } from '../util/format.ts';
+import type { MemberReport } from './facts.ts';
 import { findNearlyFullAdvice } from './nearly-full.ts';
+import { TARGET_USAGE } from './plan/quota.ts';
 import { mapSteps } from './plan/steps.ts';
 import type { Report } from './report.ts';
 import { findCause, splitAdvice } from './summary.ts';
@@ -18,6 +20,10 @@ const FIND_CAUSE = 'See whether live data or history has filled etcd with etcd-u
 /** Whether the run has found an outage, even if it has ended it. */
 export const hasMetNoSpace = ({ steps, warningCodes }: Report): boolean =>
   steps.disarm.status === 'done' || warningCodes.includes('etcd-nospace');
+
+/** A file can stay below this size for months, and every run would post. The guard reports such a file, without repeats. */
+const isCloseToQuota = ({ before, after = before, quotaBytes = Infinity }: MemberReport): boolean =>
+  (after?.dbSize ?? 0) >= TARGET_USAGE * quotaBytes;
 
 export function toNotification(report: Report, command: string): Notification {
   const { cluster, summary, exitCode, copy, suspectedLosses = [] } = report;
@@ -54,7 +60,7 @@ export function toNotification(report: Report, command: string): Notification {
     // If a run finds another one in progress, that one reports. But a skipped backup is missing.
     isProblem:
       hasMetNoSpace(report) ||
-      isNearlyFull ||
+      (isNearlyFull && report.members.some(isCloseToQuota)) ||
       report.limitedBySpace?.isNew === true ||
       loss !== undefined ||
       emptied.length > 0 ||

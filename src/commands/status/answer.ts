@@ -13,7 +13,14 @@ import { toRepository } from '../../run/context.ts';
 import { readOwnRecords } from '../../run/knowledge.ts';
 import { listAllWarnings, type Plan } from '../../run/plan/plan.ts';
 import { predictRun } from '../../run/plan/predict.ts';
-import { findFullestMember, formatQuotaUsage, getWarningUsage } from '../../run/plan/quota.ts';
+import {
+  adviseOnQuota,
+  findFullestMember,
+  formatQuotaUsage,
+  formatUsageCommand,
+  getWarningUsage,
+  TARGET_USAGE,
+} from '../../run/plan/quota.ts';
 import { predictShortage } from '../../run/space/warn.ts';
 import { openStore } from '../../storage/open.ts';
 import type { Store } from '../../storage/store.ts';
@@ -86,8 +93,13 @@ export function chooseVerdict(
     if (!step.do && step.status === 'refused')
       return act(`a run would refuse the ${name} step (etcd-upkeep help ${step.code})`);
   const fullest = findFullestMember(cluster, config);
-  if (fullest !== undefined && fullest.usage >= getWarningUsage(config))
+  if (fullest !== undefined && fullest.usage >= TARGET_USAGE)
     return act(`${formatQuotaUsage(fullest)}, so start a run, and follow its advice`);
+  // A run pauses each member, and the guard starts one if that helps.
+  if (fullest !== undefined && fullest.usage >= getWarningUsage(config))
+    return act(
+      `${formatQuotaUsage(fullest)}. See what uses the space with ${formatUsageCommand(config)}. If etcd needs that space, ${adviseOnQuota(config)}`,
+    );
   const warnings = listAllWarnings(plan).length;
   const but = warnings === 0 ? '' : `, but read the ${pluralize(warnings, 'warning')} above`;
   return { needsAction: false, reason: `etcd is healthy${but}` };

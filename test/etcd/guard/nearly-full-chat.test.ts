@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import { splitAdvice } from '../../../src/run/summary.ts';
 import { LARGE } from '../../support/etcd/aged-data.ts';
 import { deleteAll } from '../../support/etcd/fill.ts';
-import { floodUntilFull, startNearlyFull } from '../../support/etcd/nearly-full.ts';
+import { floodUntilFull, raiseQuota, startNearlyFull } from '../../support/etcd/nearly-full.ts';
+import { runJson } from '../../support/process/run-command.ts';
 import { runJob } from '../../support/process/run-job.ts';
 import { getReport } from '../../support/run/report.ts';
 import { startWebhook } from '../../support/run/webhook.ts';
@@ -56,6 +57,20 @@ test('a run that leaves etcd nearly full posts the advice of its warning', async
     const { code, message } = await start('run', { COMPACTION_RETENTION: '0' });
     assert.deepEqual([code, message], [0, undefined]);
   });
+});
+
+test('below 90 %, a run only warns, and status advises usage and the quota, which ends the warning', async () => {
+  await using full = await startNearlyFull(LARGE, 0.86, 0, { size: 1 });
+  await using hook = await startWebhook();
+  assert.deepEqual((await full.run(hook.env)).warningCodes, ['quota-nearly-full']);
+  assert.deepEqual(hook.take(), []);
+
+  const { verdict } = await runJson(['status'], full.env);
+  assertMentions(verdict.reason, 'etcd-upkeep usage', '--quota-backend-bytes');
+  assert.doesNotMatch(verdict.reason, /\brun\b/);
+  assert.equal((await runJson(['usage'], full.env)).resources[0].resource, 'configmaps');
+  await raiseQuota(full.cluster, 2);
+  assert.equal((await runJson(['status'], full.env)).verdict.needsAction, false);
 });
 
 test('with one member, the guard does not say that a run would not help, and a run frees the space', async () => {
