@@ -140,6 +140,8 @@ export function parseHttpUrl(input: string): URL {
   if (url === null || !/^https?:\/\/[^/]/i.test(input)) {
     throw new Error('should be a URL that begins with http:// or https://');
   }
+  // URL would escape or drop them, and so send the text after a missing quote to the server.
+  if (/\s/.test(input)) throw new Error('should have no line break and no space (write a space as %20)');
   if (url.hash !== '') throw new Error('should have no fragment (write # as %23)');
   return url;
 }

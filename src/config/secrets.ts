@@ -25,6 +25,8 @@ export function isKeyMaterial(value: string): boolean {
 /** Formats a value for a message: in quotes, in one line, cut if it is long, and without secrets. */
 export function formatValue(secrecy: Secrecy, value: string): string {
   if (isKeyMaterial(value)) return '(a certificate or key, not shown)';
+  // After a missing quote, the later lines of a file are part of the value.
+  if (/[\r\n]/.test(value.trim())) return '(not shown: it has several lines)';
   switch (secrecy) {
     case 'public':
       return quote(value);
@@ -51,9 +53,9 @@ const SERVER =
 /** A directory, or a bucket and its prefix. Only the scheme may have a colon: another one may precede a password. */
 const STORE = /^(?:(?:file|s3|gs|azblob|https?|ftp):)?[^:?#]*(?=[?#]|$)/i;
 
-/** Formats the part of an address that cannot hold a secret. What precedes an @ may be a password. */
+/** Formats the part of an address that cannot hold a secret. What precedes an @ or follows a space may be a password. */
 function formatSafePart(address: string, part: RegExp): string {
-  const found = address.includes('@') ? undefined : part.exec(address)?.[0];
+  const found = /[@\s]/.test(address) ? undefined : part.exec(address)?.[0];
   if (found === undefined) return '(not shown: it may contain a password)';
   return quote(found === address ? found : `${found}...`);
 }

@@ -82,7 +82,13 @@ function readProxy(
   if (text === undefined) return undefined;
   // curl and the AWS command add the scheme, too.
   const url = URL.parse(/^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `http://${text}`);
-  if (url !== null && /^https?:$/.test(url.protocol) && url.hostname !== '' && isPlain(url)) {
+  if (
+    url !== null &&
+    /^https?:$/.test(url.protocol) &&
+    url.hostname !== '' &&
+    isPlain(url) &&
+    !/\s/.test(text)
+  ) {
     return { variable, url: url.href };
   }
   report(variable, 'is (not shown); it should be an http or https proxy, like http://proxy:3128');

@@ -38,28 +38,28 @@ interface IgnoredLine {
   variable: string;
   /** Follows the variable's name. It does not quote the value. */
   message: string;
-  /** Whether a run would lack a safeguard without this line. */
+  /** Whether a run would lack a safeguard or use another store without this line. */
   isRefused: boolean;
 }
 
-/** @param env what the command has instead */
+const STORES = new Set(['BACKUP_STORE', 'BACKUP_COPY_STORE']);
+
+/** @param env what the command has instead. A line whose value is in effect anyway is no mistake */
 export async function checkServiceSettings(env: Environment, read = readSettings): Promise<IgnoredLine[]> {
-  const { listIgnoredLines } = await import('../util/systemd-syntax.ts');
+  const { listStrayNames } = await import('../util/systemd-syntax.ts');
   const text = await read();
-  return listIgnoredLines(typeof text === 'string' ? text : '').flatMap(({ line, settings }) =>
-    settings.flatMap(([name, value]) => {
-      const isOurs = isKnown(name) || isForCopy(name);
-      const found = findNearMiss(name, value);
-      const safeguard = isOurs && found?.intended !== name ? undefined : found;
-      if (!isOurs && safeguard === undefined) return [];
-      const variable = safeguard?.intended ?? name;
-      return {
-        variable,
-        message: `is not set by line ${line} of ${PATH}: systemd ignores that line. Write ${variable}=VALUE, with no export or other text before it`,
-        isRefused: safeguard !== undefined && !safeguard.isHarmless && ![env[variable], ''].includes(value),
-      };
-    }),
-  );
+  return listStrayNames(typeof text === 'string' ? text : '').flatMap(({ line, name, value }) => {
+    const isOurs = isKnown(name) || isForCopy(name);
+    const found = STORES.has(name) ? { intended: name, isHarmless: false } : findNearMiss(name, value);
+    const safeguard = isOurs && found?.intended !== name ? undefined : found;
+    const variable = safeguard?.intended ?? name;
+    if ((!isOurs && safeguard === undefined) || env[variable] === value) return [];
+    return {
+      variable,
+      message: `is not set by line ${line} of ${PATH}: systemd reads no such assignment there. Start a line with ${variable}=VALUE, and check the lines above for an open quote or a final backslash`,
+      isRefused: safeguard?.isHarmless === false && value !== '',
+    };
+  });
 }
 
 const UNIT_DIRECTORIES = '/{etc,run,usr/local/lib,usr/lib,lib}/systemd/{system,transient}';

@@ -75,27 +75,22 @@ export function parseEnvironmentFile(text: string): [name: string, value: string
   );
 }
 
-/**
- * Lists the lines of an EnvironmentFile that are neither comments nor assignments, with what they may have been meant to set: each
- * word before the first `=` and before any later one, with the text that follows it.
- */
-export function listIgnoredLines(
-  text: string,
-): { line: number; settings: [name: string, value: string][] }[] {
-  const rest = text.replaceAll(ENV_ENTRY, (entry, key?: string) =>
-    key === undefined || /^[A-Za-z_]\w*[ \t]*$/.test(key)
-      ? entry.replaceAll(/[^\n]/g, '')
-      : entry.replaceAll(/\n.*/g, '\n'),
+/** Before systemd 254, a backslash at the end of a comment continues it. */
+const COMMENT_OR_ENTRY = new RegExp(String.raw`^[ \t]*[#;](?:.*\\\n)+.*|${ENV_ENTRY.source}`, 'gm');
+/** A name before `=`. In a value, only uppercase counts. Elsewhere, `:` or a space can replace the `=`, as in YAML or a Dockerfile. */
+const NAME_BEFORE_VALUE =
+  /\b(?<!=.*)\w+(?=["']?\s*[=:]|\s+[^\sA-Z#])|(?<![A-Z_])[A-Z][A-Z\d_]*(?=["']?\s*=)/g;
+
+/** Lists the names that have a value outside the comments of an EnvironmentFile, but do not start an assignment. */
+export function listStrayNames(text: string): { line: number; name: string; value: string }[] {
+  const withoutAssigned = text.replaceAll(COMMENT_OR_ENTRY, (entry, key = '') =>
+    /^[A-Za-z_]\w*[ \t]*$/.test(key) ? entry.slice(entry.indexOf('=')) : entry,
   );
-  return rest.split('\n').flatMap((line, index) => {
-    if (/^\uFEFF\s*[#;]/.test(line)) return []; // a comment that a Windows editor has saved
-    const hasOnlyNames = /^\s*export(\s+[A-Z]\w*)+\s*(#.*)?$/.test(line);
-    const settings = [...line.matchAll(/(?<!=.*)\w+|\w+(?==)/g)].map(
-      ({ 0: name, index: at }): [string, string] => [
-        name,
-        hasOnlyNames ? '' : line.slice(at + name.length).replaceAll(/^["']?\s*[=:]?[\s"']*|[\s"']+$/g, ''),
-      ],
-    );
-    return settings.length > 0 ? { line: index + 1, settings } : [];
-  });
+  return withoutAssigned.split('\n').flatMap((line, index) =>
+    [...line.replace(/^\s*[#;].*/, '').matchAll(NAME_BEFORE_VALUE)].map(({ 0: name, index: at }) => ({
+      line: index + 1,
+      name,
+      value: line.slice(at + name.length).replaceAll(/^["']?\s*[=:]?[\s"']*|[\s"']+$/g, ''),
+    })),
+  );
 }

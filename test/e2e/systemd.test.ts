@@ -3,8 +3,9 @@ import { writeFile } from 'node:fs/promises';
 import { after, test } from 'node:test';
 import { createAgeKey } from '../support/backups/age.ts';
 import { startCluster } from '../support/etcd/cluster.ts';
-import { startNetwork } from '../support/kubernetes/network.ts';
+import { GATEWAY, startNetwork } from '../support/kubernetes/network.ts';
 import { bootHost } from '../support/kubernetes/systemd.ts';
+import { startWebhook } from '../support/run/webhook.ts';
 import { etcdctl } from '../support/tools/tools.ts';
 import { assertMentions } from '../support/util/mentions.ts';
 import { REPOSITORY } from '../support/util/repository.ts';
@@ -76,6 +77,29 @@ test('whatever reads the settings refuses a safeguard with export until it is co
   await host.write('/etc/etcd-upkeep.env', settings);
   assert.doesNotMatch(corrected, /BACKUP_AGE_RECIPIENTS/);
   assertMentions(corrected, '.db.zst.age');
+});
+
+test('after a typo in the settings, the service stores nothing, and neither its log nor the monitor gets a secret', async () => {
+  await using monitor = await startWebhook(GATEWAY);
+  const { recipient } = await createAgeKey(host.folder, 'typo');
+  const settings = await host.shell('cat /etc/etcd-upkeep.env');
+  const secret = 'AWS_SECRET_ACCESS_KEY=hunter2';
+  for (const typo of [
+    `Environment=BACKUP_AGE_RECIPIENTS=${recipient}`,
+    `HEARTBEAT_URL="${monitor.env.NOTIFY_WEBHOOK_URL}\n${secret}\nBACKUP_AGE_RECIPIENTS=${recipient}`,
+    `HEARTBEAT_URL="${monitor.env.NOTIFY_WEBHOOK_URL}\n${secret}`,
+    'export BACKUP_STORE=s3://backups/etcd',
+  ]) {
+    await host.write('/etc/etcd-upkeep.env', `${settings}\nCLUSTER_NAME=typo\n${typo}\n`);
+    const status = await host.shell(
+      'systemctl reset-failed; systemctl start etcd-upkeep || systemctl show --value -p ExecMainStatus etcd-upkeep',
+    );
+    assert.match(status, /^2$/m, typo);
+  }
+  await host.write('/etc/etcd-upkeep.env', settings);
+  await host.shell('test ! -e /var/backups/upkeep/typo');
+  assert.doesNotMatch(await host.shell('journalctl --sync && journalctl -t etcd-upkeep'), /hunter2/);
+  assert.deepEqual(monitor.take(), []);
 });
 
 test('a backup of a newer etcd is refused in advance', async () => {

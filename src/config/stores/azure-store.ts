@@ -134,10 +134,10 @@ export function parseAccountName(input: string): string {
 
 /** Reads the address of a server, without a slash at its end. */
 export function parseServerUrl(input: string): string {
-  const url = /^https?:\/\/[^/]/i.test(input) ? URL.parse(input) : null;
+  const url = /^https?:\/\/(?!\/)\S+\s*$/i.test(input) ? URL.parse(input) : null;
   if (url !== null && url.search === '' && url.hash === '' && url.username === '' && url.password === '')
     return url.href.replace(/\/+$/, '');
-  throw new Error('should be a URL that begins with http:// or https://, without a query');
+  throw new Error('should be a URL that begins with http:// or https://, without a query or a space');
 }
 
 /** The first byte of a file in DER. */

@@ -19,6 +19,7 @@ export type StoreConfig = ReturnType<(typeof KINDS)[number]['parse']>;
 
 /** Reads a store's URL, or the path of a directory. */
 export function parseStore(input: string, formatName = keepName): StoreConfig {
+  if (/[\r\n]/.test(input)) throw new Error('should have no line break');
   const url = PLAIN_PATH.test(input) ? pathToFileURL(input).href : input;
   const scheme = /^([a-z0-9]+):/i.exec(url)?.[1]?.toLowerCase();
   const kind = KINDS.find((one) => one.scheme === scheme);

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createEnvironmentReader } from '../../../src/config/environment.ts';
+import { readProxies } from '../../../src/config/sinks.ts';
+import type { VariableName } from '../../../src/config/variables.ts';
 import { checkServiceSettings } from '../../../src/node/service-settings.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 
@@ -43,11 +45,86 @@ test("assignments, comments, values and other programs' variables get no warning
     ' CLUSTER_NAME = a',
     '# export DRY_RUN=true',
     ' ; DRY_RUN',
-    'NOTE="a',
-    'export DRY_RUN=1"',
+    'BACKUP_STORE="s3://backups/etcd?forcePathStyle=true"',
+    '#BACKUP_STORE=/var/backups/old',
+    'HEARTBEAT_URL=https://monitor.example/ping?dry_run=true&backup_store=a',
+    'BACKUP_HOLD="before DRY_RUN ends"',
+    'BACKUP_KEEP_LAST=3',
+    'BACKUP_KEEP_LAST=7',
+    'BACKUP_FILES=/a,\\',
+    '/b',
+    'NOTE="two',
+    'lines"',
     'export EDITOR=DRY_RUN',
+    'export HELM_DRY_RUN=true OLD_BACKUP_STORE=/old',
+    'export BACKUP_STORE BACKUP_KEEP_LAST # for a shell',
   ];
-  assert.deepEqual(await check(lines.join('\n')), []);
+  for (const end of ['\n', '\r\n']) assert.deepEqual(await check(lines.join(end)), []);
+});
+
+test('a safeguard or a store that does not start an assignment is refused, unless its value is in effect', async () => {
+  for (const [name, value] of [
+    ['BACKUP_AGE_RECIPIENTS', 'age1abc'],
+    ['BACKUP_STORE', 's3://backups/etcd'],
+    ['BACKUP_COPY_STORE', '/mnt/copies'],
+    ['DRY_RUN', 'true'],
+  ] as const)
+    for (const form of [
+      'export @=%',
+      'Environment=@=%',
+      'Environment="@=%"',
+      'ENV @ %',
+      'CLUSTER_NAME=prod @=%',
+      'CLUSTER_NAME=prod;@=%',
+      'CLUSTER_NAME=prod@=%', // appended to a file without a final line break
+      'HEARTBEAT_URL="https://monitor.example/ping\nLOG_LEVEL=info\n@=%',
+      "NOTE='open\n@='%'",
+      'NOTE=continued\\\n@=%',
+      '# continued before systemd 254 \\\n@=%',
+    ]) {
+      const text = form.replace('@', name).replace('%', value);
+      const found = (await check(text)).find(({ variable }) => variable === name);
+      assert.equal(found?.isRefused, true, text);
+      assertMentions(found.message, ` ${text.split('\n').length} `);
+      assert.ok(!(await check(text, { [name]: value })).some(({ isRefused }) => isRefused), text);
+    }
+});
+
+function assertRefusedUnseen(name: VariableName, value: string): void {
+  const reader = createEnvironmentReader({ [name]: value });
+  assert.equal(name === 'HTTPS_PROXY' ? readProxies(reader) : reader.read(name), undefined, name);
+  assert.match(JSON.stringify(reader.problems), new RegExp(`^(?!.*hunter2).*${name}`));
+}
+
+test('a URL with the later lines of the file, or with a space, is refused and not shown', () => {
+  const secret = 'AWS_SECRET_ACCESS_KEY=hunter2';
+  for (const separator of ['\n', '\r\n', ' ', '\t']) {
+    for (const name of [
+      'HEARTBEAT_URL',
+      'BACKUP_HEARTBEAT_URL',
+      'NOTIFY_WEBHOOK_URL',
+      'METRICS_PUSHGATEWAY_URL',
+      'AZURE_STORAGE_SERVICE_ENDPOINT',
+    ] as const)
+      for (const path of ['', '/ping'])
+        assertRefusedUnseen(name, `https://server.example${path}${separator}${secret}`);
+    assertRefusedUnseen('HTTPS_PROXY', `http://proxy${separator}${secret}`);
+  }
+  for (const store of ['/backups', 'file:///backups', 's3://backups/etcd'])
+    assertRefusedUnseen('BACKUP_COPY_STORE', `${store}\n${secret}`);
+  assertRefusedUnseen('CLUSTER_NAME', `prod\n${secret}`);
+});
+
+test('a URL can end in a line break or have an escaped space, and the name of a store can have a space', () => {
+  const reader = createEnvironmentReader({
+    HEARTBEAT_URL: 'https://monitor.example/ping?msg=all%20good\n',
+    AZURE_STORAGE_SERVICE_ENDPOINT: 'https://server.example\n',
+    BACKUP_STORE: '/mnt/etcd backups\n',
+    BACKUP_COPY_STORE: 's3://backups/etcd backups',
+  });
+  for (const name of ['HEARTBEAT_URL', 'BACKUP_STORE', 'BACKUP_COPY_STORE'] as const) reader.read(name);
+  assert.equal(reader.read('AZURE_STORAGE_SERVICE_ENDPOINT'), 'https://server.example');
+  assert.deepEqual(reader.problems, []);
 });
 
 test('a line is refused if a run would lack its safeguard', async () => {
