@@ -766,8 +766,7 @@ tolerations: []
 # With a PVC, pods prefer a node that already runs one of them, unless you set `podAffinity`. An empty value means no rule.
 affinity: {}
 # -- Pod priority class. With the default, a run can preempt other pods on a full node. If empty, no class is set. Drill and
-# browse pods never have one. The guard's checks have a system class only with `guard.requests`. Runs and backups have none if their
-# schedule starts them so often that over ten could pile up.
+# browse pods never have one. The guard's checks have a system class only with `guard.requests`.
 priorityClassName: system-cluster-critical
 # -- Pod security context. Pods run as root if they use files on the node, and otherwise as user 65532. OpenShift assigns its
 # own user.

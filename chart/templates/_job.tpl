@@ -1,7 +1,17 @@
 {{/* The Job and the pod of everything that connects to the cluster's etcd. Each component passes in what is its own. */}}
 
-{{/* Arguments: root, deadline, pod, and optionally component and podLabels. */}}
+{{/* Arguments: those of etcdPod, deadline, and optionally component. */}}
 {{- define "etcd-upkeep.jobSpec" -}}
+{{- /*
+Jobs that cannot start pile up until their deadline. Only one gets onto each node, or they would fill it, and with a system priority
+preempt its other pods. With the hash, a stuck pod blocks neither another component nor a pod with corrected values.
+Without the host network, an autoscaler can add a node for each pod that waits, so only a system priority justifies the limit there.
+*/}}
+{{- $label := dict }}
+{{- if or .root.Values.hostNetwork (hasPrefix "system-" .priorityClassName) }}
+{{- $metadata := pick .root.Values "commonLabels" "commonAnnotations" "podLabels" "podAnnotations" | toJson }}
+{{- $label = dict "etcd-upkeep/pod-spec-hash" (include "etcd-upkeep.etcdPod" . | print $metadata | sha256sum | trunc 16) }}
+{{- end -}}
 backoffLimit: {{ int64 .root.Values.backoffLimit }}
 activeDeadlineSeconds: {{ .deadline }}
 podFailurePolicy:
@@ -18,10 +28,10 @@ podFailurePolicy:
           status: "True"
 template:
   metadata:
-    {{- $labels := mergeOverwrite dict (.podLabels | default dict) .root.Values.podLabels }}
+    {{- $labels := mergeOverwrite dict $label .root.Values.podLabels }}
     {{- include "etcd-upkeep.metadata" (dict "root" .root "component" .component "labels" $labels "annotations" .root.Values.podAnnotations) | nindent 4 }}
   spec:
-    {{- .pod | nindent 4 }}
+    {{- include "etcd-upkeep.etcdPod" (set . "onePerNode" $label) | nindent 4 }}
 {{- end }}
 
 {{/* The TTL of a scheduled Job, indented for a CronJob. It is not part of jobSpec, because the first Job must not have one. */}}
@@ -56,16 +66,6 @@ containers:
       {{- trim .env | nindent 6 }}
     {{- include "etcd-upkeep.volumeMounts" .volumes | nindent 4 }}
 {{ include "etcd-upkeep.volumes" .volumes }}
-{{- end }}
-
-{{/*
-Jobs that cannot start pile up until their deadline. The requests of more than ten can fill a node, and with a system priority they
-would preempt its other pods. Arguments: root, schedule, deadline.
-*/}}
-{{- define "etcd-upkeep.choosePriorityClass" -}}
-{{- $gap := include "etcd-upkeep.shortestGapSeconds" .schedule | int64 }}
-{{- $isFrequent := and (lt $gap 3600) (gt (int64 .deadline) (mul 10 $gap)) }}
-{{- with .root.Values.priorityClassName }}{{ if not (and $isFrequent (hasPrefix "system-" .)) }}{{ . }}{{ end }}{{ end }}
 {{- end }}
 
 {{/*

@@ -15,14 +15,15 @@ spec:
       {{- include "etcd-upkeep.metadata" (dict "root" . "component" "backup" "labels" .Values.jobLabels "annotations" .Values.jobAnnotations) | nindent 6 }}
     spec:
       {{- include "etcd-upkeep.jobTtl" . }}
-      {{- /* It has no LOCK_WAIT or MEMBER_WAIT: a backup waits only briefly, because the next one comes soon. */}}
+      {{- /* It has no LOCK_WAIT or MEMBER_WAIT, because the next backup comes soon. */}}
       {{- $heartbeat := dict "BACKUP_HEARTBEAT_URL" (dict "secret" .Values.backup.heartbeat.existingSecret "key" .Values.backup.heartbeat.secretKey) }}
-      {{- $pod := include "etcd-upkeep.etcdPod" (dict
+      {{- include "etcd-upkeep.jobSpec" (dict
         "root" .
+        "component" "backup"
+        "deadline" .Derived.deadlines.backup
         "args" (list "backup")
         "env" (include "etcd-upkeep.etcdEnv" (dict "root" . "variables" .Derived.variables.settings "heartbeat" $heartbeat))
         "volumes" .Derived.volumes.withCopy
-        "priorityClassName" (include "etcd-upkeep.choosePriorityClass" (dict "root" . "schedule" .Values.backup.schedule "deadline" .Derived.deadlines.backup))
-      ) }}
-      {{- include "etcd-upkeep.jobSpec" (dict "root" . "component" "backup" "deadline" .Derived.deadlines.backup "pod" $pod) | nindent 6 }}
+        "priorityClassName" .Values.priorityClassName
+      ) | nindent 6 }}
 {{- end }}

@@ -7,13 +7,13 @@
 
 {{- /* The Job of a run. The first Job is the same. */}}
 {{- define "etcd-upkeep.runJob" -}}
-{{- $pod := include "etcd-upkeep.etcdPod" (dict
+{{- include "etcd-upkeep.jobSpec" (dict
   "root" .
+  "deadline" .Derived.deadlines.run
   "env" (include "etcd-upkeep.runEnv" .)
   "volumes" .Derived.volumes.withCopy
-  "priorityClassName" (include "etcd-upkeep.choosePriorityClass" (dict "root" . "schedule" .Derived.schedules.run "deadline" .Derived.deadlines.run))
+  "priorityClassName" .Values.priorityClassName
 ) }}
-{{- include "etcd-upkeep.jobSpec" (dict "root" . "deadline" .Derived.deadlines.run "pod" $pod) }}
 {{- end }}
 
 {{- include "etcd-upkeep.normalizeValues" . }}

@@ -62,8 +62,8 @@ spec:
       {{- end }}
 
       {{- /*
-      A check has a run's requests: a LimitRange can require them, and without a CPU request a rescue times out on a busy node. Checks
-      that cannot start pile up until their deadline, and with a system priority they would preempt other pods for these requests.
+      A check has a run's requests: a LimitRange can require them, and without a CPU request a rescue times out on a busy node. With
+      a system priority, a check would preempt other pods for these requests every ten minutes.
       Without that priority, kubelet can evict a rescue under memory or disk pressure, which loses no data.
       With guard.requests, the operator chooses the requests instead, and the priority stays.
       */}}
@@ -78,16 +78,14 @@ spec:
       {{- else if hasPrefix "system-" $priority }}
       {{- $priority = "" }}
       {{- end }}
-      {{- $given := dict "root" . "args" $args "env" $env "volumes" $volumes "resources" $resources "priorityClassName" $priority }}
-
-      {{- /*
-      One check per node, or they would use up its pod slots. With the hash, a stuck check does not block one with corrected values.
-      Without the host network, checks spread over all nodes, and an autoscaler would add a node for each one that waits.
-      */}}
-      {{- $label := dict }}
-      {{- if .Values.hostNetwork }}
-      {{- $label = dict "etcd-upkeep/pod-spec-hash" (include "etcd-upkeep.etcdPod" $given | sha256sum | trunc 16) }}
-      {{- end }}
-      {{- $pod := include "etcd-upkeep.etcdPod" (set $given "onePerNode" $label) }}
-      {{- include "etcd-upkeep.jobSpec" (dict "root" . "component" "guard" "deadline" $deadline "pod" $pod "podLabels" $label) | nindent 6 }}
+      {{- include "etcd-upkeep.jobSpec" (dict
+        "root" .
+        "component" "guard"
+        "deadline" $deadline
+        "args" $args
+        "env" $env
+        "volumes" $volumes
+        "resources" $resources
+        "priorityClassName" $priority
+      ) | nindent 6 }}
 {{- end }}

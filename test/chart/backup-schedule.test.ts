@@ -13,6 +13,7 @@ import {
 } from '../support/kubernetes/chart.ts';
 import { renderEach } from './batch-render.ts';
 import { assertAlerts, type Rules, renderRules } from './rules.ts';
+import { omitNodeLimit } from './node-limit.ts';
 
 const HOURLY = { schedule: '@hourly' };
 const NO_TLS = { etcd: { endpoints: ['http://127.0.0.1:2379'], tls: { enabled: false } } };
@@ -49,7 +50,7 @@ test("a backup has the run's pod, but its own heartbeat, and neither its lock wa
   const { metadata, spec } = getCronJob(manifests, 'backup');
   assert.match(metadata.name, /^.{45}-backup$/);
   assert.partialDeepStrictEqual(spec, { schedule: '7 * * * *', suspend: true, concurrencyPolicy: 'Allow' });
-  const run = getJob(manifests).template.spec;
+  const run = omitNodeLimit(getJob(manifests).template.spec);
   const [container] = run.containers;
   const env = container.env
     .filter(({ name }) => !['LOCK_WAIT', 'MEMBER_WAIT', 'ACTIVE_DEADLINE_SECONDS'].includes(name))
@@ -58,7 +59,7 @@ test("a backup has the run's pod, but its own heartbeat, and neither its lock wa
         ? { name: 'BACKUP_HEARTBEAT_URL', valueFrom: { secretKeyRef: { name: 'monitors', key: 'backup' } } }
         : variable,
     );
-  assert.deepEqual(spec.jobTemplate.spec.template.spec, {
+  assert.deepEqual(omitNodeLimit(spec.jobTemplate.spec.template.spec), {
     ...run,
     containers: [{ ...container, args: ['backup'], env }],
   });

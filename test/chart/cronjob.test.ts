@@ -11,6 +11,7 @@ import {
   runHelm,
   getPod,
 } from '../support/kubernetes/chart.ts';
+import { maskHashes, omitNodeLimit, POD_HASH } from './node-limit.ts';
 import { ALL_KINDS, maskVersion } from './values.ts';
 
 /** The CronJob's spec without the variables, which environment.test.ts checks. */
@@ -33,7 +34,7 @@ test('by default, a run is a control-plane pod with no privileges except root, t
     allowPrivilegeEscalation: false,
     capabilities: { drop: ['ALL'] },
   });
-  t.assert.snapshot(maskVersion(spec));
+  t.assert.snapshot(maskVersion(maskHashes(spec)));
 });
 
 test('every value reaches the CronJob', async (t) => {
@@ -152,12 +153,13 @@ test('the test is a bare Pod that runs check with the settings of a run', async 
   const manifests = parseManifests(await runHelm(['template', 'etcd-upkeep', CHART], { values }));
   const { metadata, spec } = manifests.find(({ kind }) => kind === 'Pod') ?? assert.fail();
   const run = getCronJob(manifests).spec.jobTemplate.spec.template;
-  assert.deepEqual(metadata.labels, { ...run.metadata.labels, 'app.kubernetes.io/component': 'test' });
+  const { [POD_HASH]: _hash, ...labels } = run.metadata.labels;
+  assert.deepEqual(metadata.labels, { ...labels, 'app.kubernetes.io/component': 'test' });
   assert.deepEqual(metadata.annotations, {
     c: 'd',
     'helm.sh/hook': 'test',
     'helm.sh/hook-delete-policy': 'before-hook-creation',
   });
   const containers = [{ ...run.spec.containers[0], args: ['check'] }];
-  assert.deepEqual(spec, { ...run.spec, containers, activeDeadlineSeconds: 600 });
+  assert.deepEqual(spec, { ...omitNodeLimit(run.spec), containers, activeDeadlineSeconds: 600 });
 });

@@ -7,8 +7,6 @@ import { startControllers } from '../support/kubernetes/controllers.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { waitUntil } from '../support/util/wait.ts';
 
-const SYSTEM = 'system-cluster-critical';
-
 /** The same CronJob, but it starts every few seconds, on a node without a kubelet, and its deadline passes at once. */
 function moveToDeadNode(original: CronJob, name: string): CronJob {
   const cronJob = structuredClone(original);
@@ -41,23 +39,4 @@ test('a Job on a dead node does not block the next run, backup, drill or check',
     return cronJobs.every(({ metadata }) => countPods(metadata.name) >= 2);
   });
   assert.equal(countPods('forbid'), 1);
-});
-
-test('runs and backups lose their system priority if they are frequent enough to fill a node', async () => {
-  for (const [values, ...expected] of [
-    [{ backup: { schedule: '@hourly' }, schedule: '5 * * * *' }, SYSTEM, SYSTEM],
-    [{ backup: { schedule: '*/15 * * * *' } }, SYSTEM, SYSTEM],
-    [{ backup: { schedule: '*/5 * * * *' } }, SYSTEM, undefined],
-    [{ backup: { schedule: '@every 2h' }, schedule: '@every 10m' }, undefined, SYSTEM],
-    [{ backup: { schedule: '* * * * *' }, schedule: '* * * * *', priorityClassName: 'own' }, 'own', 'own'],
-  ] as const) {
-    const manifests = await render({ values });
-    const pods = [getCronJob(manifests), getCronJob(manifests, 'backup')].map(
-      ({ spec }) => spec.jobTemplate.spec.template.spec,
-    );
-    assert.deepEqual(
-      pods.map((pod) => pod['priorityClassName']),
-      expected,
-    );
-  }
 });

@@ -13,16 +13,16 @@ import {
   render,
 } from '../support/kubernetes/chart.ts';
 import { renderEach } from './batch-render.ts';
+import { omitNodeLimit, POD_HASH } from './node-limit.ts';
 
 /** The guard's CronJob, which checks often and becomes a run if necessary. */
 
-const HASH = 'etcd-upkeep/pod-spec-hash';
 const REQUIRED = 'requiredDuringSchedulingIgnoredDuringExecution';
 
 const findGuard = (manifests: Manifest[]) => getCronJob(manifests, 'guard').spec;
 const getNames = (manifests: Manifest[]) => manifests.filter(isCronJob).map(({ metadata }) => metadata.name);
 
-test("the guard exists by default, and its Jobs differ from a run's only in the command, the deadline, the priority and the anti-affinity", async () => {
+test("the guard exists by default, and its Jobs differ from a run's only in the command, the deadline and the priority", async () => {
   const manifests = await render();
   const { jobTemplate, ...guard } = findGuard(manifests);
   const run = getCronJob(manifests).spec;
@@ -45,15 +45,11 @@ test("the guard exists by default, and its Jobs differ from a run's only in the 
   const [{ args, env }] = template.spec.containers;
   assert.deepEqual(args?.slice(0, 2), ['guard', '--stay=600s']);
   const container = { ...ofRun.spec.containers[0], args, env };
-  const matchLabels = { [HASH]: template.metadata.labels[HASH] };
-  const podAntiAffinity = {
-    [REQUIRED]: [{ topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels } }],
-  };
-  const affinity = { ...Object(ofRun.spec.affinity), podAntiAffinity };
-  const { priorityClassName: _ofRun, ...withoutPriority } = ofRun.spec;
-  assert.deepEqual(template.spec, { ...withoutPriority, affinity, containers: [container] });
-  const component = { 'app.kubernetes.io/component': 'guard' };
-  assert.deepEqual(template.metadata.labels, { ...ofRun.metadata.labels, ...component, ...matchLabels });
+  const { priorityClassName: _ofRun, ...withoutPriority } = omitNodeLimit(ofRun.spec);
+  assert.deepEqual(omitNodeLimit(template.spec), { ...withoutPriority, containers: [container] });
+  const { labels } = template.metadata;
+  const own = { 'app.kubernetes.io/component': 'guard', [POD_HASH]: labels[POD_HASH] };
+  assert.deepEqual(labels, { ...ofRun.metadata.labels, ...own });
 });
 
 test("every value reaches the guard's CronJob", async () => {

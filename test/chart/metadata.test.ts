@@ -4,6 +4,7 @@ import packageJson from '../../package.json' with { type: 'json' };
 import { HELM_VERSIONS, type Manifest, render } from '../support/kubernetes/chart.ts';
 import { ALL_KINDS } from './values.ts';
 import { renderSubchart } from './wrapper.ts';
+import { maskHashes, POD_HASH } from './node-limit.ts';
 
 interface Metadata {
   name?: string;
@@ -46,8 +47,7 @@ const DELETE = { 'helm.sh/resource-policy': 'delete' };
 
 async function renderMetadata(values: object): Promise<Record<string, Metadata>> {
   const all = indexMetadata(await render({ values: { ...ALL_KINDS, ...values } }));
-  // guard.test.ts covers this label.
-  delete all[`CronJob/etcd-upkeep-guard${POD}`]?.labels?.['etcd-upkeep/pod-spec-hash'];
+  for (const { labels } of Object.values(all)) delete labels?.[POD_HASH];
   return all;
 }
 
@@ -147,7 +147,7 @@ test("the chart's own labels cannot be removed, and selectors have no others", a
   for (const value of ['guard', 'drill', 'browse']) {
     const evil = Object.fromEntries([...Object.keys(OWN), COMPONENT].map((key) => [key, value]));
     const labels = { commonLabels: evil, cronJobLabels: evil, jobLabels: evil, podLabels: evil };
-    assert.deepEqual(await render({ values: { ...ALL_KINDS, ...labels } }), standard);
+    assert.deepEqual(maskHashes(await render({ values: { ...ALL_KINDS, ...labels } })), maskHashes(standard));
   }
 
   const more = await render({ values: { ...ALL_KINDS, commonLabels: { team: 'storage' } } });

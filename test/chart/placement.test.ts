@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type PodSpec, getPods, render } from '../support/kubernetes/chart.ts';
 import { renderEach } from './batch-render.ts';
+import { omitNodeLimit } from './node-limit.ts';
 
 /** On which nodes, and as which user, run and drill start. */
 
@@ -261,7 +262,7 @@ const rendered = await renderEach(Object.values(NODES).map(([values]) => withDri
 for (const [index, [what, [, run, drill = run]]] of Object.entries(NODES).entries()) {
   test(`node placement: ${what}`, () => {
     const pods = getPods(rendered[index] ?? []);
-    assert.deepEqual(getNodes(pods.run), run);
+    assert.deepEqual(getNodes(omitNodeLimit(pods.run)), run);
     assert.deepEqual(getNodes(pods.drill), drill, 'the drill');
     assert.equal(pods.drill['hostNetwork'], false);
   });

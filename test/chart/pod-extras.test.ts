@@ -3,6 +3,7 @@ import { describe, test } from 'node:test';
 import { type PodSpec, type RenderOptions, renderPods } from '../support/kubernetes/chart.ts';
 import { POD_EXTRAS, POD_SPEC } from './varied-values.ts';
 import { validateValues } from './schema.ts';
+import { maskHashes } from './node-limit.ts';
 
 /** Additional fields of the pods. */
 
@@ -10,7 +11,7 @@ const DRILL = { drill: { enabled: true } };
 
 async function renderBothPods(options: RenderOptions): Promise<[run: PodSpec, drill: PodSpec]> {
   const { run, drill } = await renderPods(options);
-  return [run, drill];
+  return [maskHashes(run), drill];
 }
 
 describe('run and drill', () => {

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { loadConfig } from '../../src/config/config.ts';
 import { getEnv, type Manifest, getPod } from '../support/kubernetes/chart.ts';
 import { renderEach } from './batch-render.ts';
+import { maskHashes } from './node-limit.ts';
 
 /** Values that can mean only one thing: the job reads them as the documented ones, and so do the templates. */
 
@@ -93,7 +94,7 @@ const SPELLINGS: Record<string, [given: object, documented: object]> = {
 
 /** Everything except the variables of run and guard, whose spelling may differ, and the hash that includes them. */
 function withoutVariables(manifests: Manifest[]): Manifest[] {
-  const copy = JSON.parse(JSON.stringify(manifests).replaceAll(/(?<=pod-spec-hash":")\w+/g, ''));
+  const copy = maskHashes(manifests);
   for (const component of [undefined, 'guard'] as const) getPod(copy, component).containers[0].env = [];
   return copy;
 }

@@ -16,6 +16,7 @@ import { CONTROL_PLANE } from '../support/kubernetes/kubeadm.ts';
 import { apply } from '../support/kubernetes/pods.ts';
 import { DAY_MS } from '../support/util/units.ts';
 import { waitUntil } from '../support/util/wait.ts';
+import { omitNodeLimit } from './node-limit.ts';
 
 /** The chart's pods with a real scheduler and real controllers. The nodes have no kubelet, so no pod ever starts. */
 
@@ -29,7 +30,7 @@ interface Pod {
     priority: number;
     containers: [{ resources: { requests: { cpu: string; memory: string } } }];
   };
-  status: { conditions?: object[] };
+  status: { conditions?: object[]; nominatedNodeName?: string };
 }
 
 async function startKubernetes(pods = 110, values: object = {}) {
@@ -63,13 +64,13 @@ const buildJob = ({ spec }: CronJob, name: string) => ({
   spec: spec.jobTemplate.spec,
 });
 
-const buildApplication = (cpu: string) => ({
+const buildApplication = (cpu: string, memory = '1Gi', name = 'application') => ({
   apiVersion: 'v1',
   kind: 'Pod',
-  metadata: { name: 'application', namespace },
+  metadata: { name, namespace },
   spec: {
     serviceAccountName: 'etcd-upkeep',
-    containers: [{ name: 'main', image: 'none', resources: { requests: { cpu, memory: '1Gi' } } }],
+    containers: [{ name: 'main', image: 'none', resources: { requests: { cpu, memory } } }],
   },
 });
 
@@ -91,10 +92,13 @@ async function schedule(api: ApiServer, prefix: string, ...objects: object[]): P
   return pods;
 }
 
-/** The checks that exist together, however long they fail to start: Kubernetes ends the older ones at their deadline. */
-function pileUpChecks(api: ApiServer, guard: CronJob): Promise<Pod[]> {
-  const length = Math.ceil(guard.spec.jobTemplate.spec.activeDeadlineSeconds / CHECK_EVERY_SECONDS);
-  return schedule(api, 'check', ...Array.from({ length }, (_, at) => buildJob(guard, `check-${at}`)));
+/** Creates Jobs that exist together. By default, as many as there can be checks: Kubernetes ends older ones at their deadline. */
+function pileUpJobs(
+  api: ApiServer,
+  cronJob: CronJob,
+  length = Math.ceil(cronJob.spec.jobTemplate.spec.activeDeadlineSeconds / CHECK_EVERY_SECONDS),
+): Promise<Pod[]> {
+  return schedule(api, 'job', ...Array.from({ length }, (_, at) => buildJob(cronJob, `job-${at}`)));
 }
 
 const sum = (pods: Pod[], resource: 'cpu' | 'memory'): number =>
@@ -115,7 +119,7 @@ test('pods that never start reserve little, evict nothing, and leave room for a 
   await using cluster = await startKubernetes();
   const { api, manifests } = cluster;
   await schedule(api, 'application', buildApplication('1550m'));
-  const checks = await pileUpChecks(api, getCronJob(manifests, 'guard'));
+  const checks = await pileUpJobs(api, getCronJob(manifests, 'guard'));
   const stuck = [...checks, ...(await schedule(api, 'run', buildJob(getCronJob(manifests), 'run')))];
   t.diagnostic(formatRequests(stuck));
   const placed = listScheduled(stuck);
@@ -139,7 +143,7 @@ for (const [where, pods, cpu, values] of [
     await using cluster = await startKubernetes(pods, values);
     const { api, manifests } = cluster;
     await schedule(api, 'application', buildApplication(cpu));
-    await pileUpChecks(api, getCronJob(manifests, 'guard'));
+    await pileUpJobs(api, getCronJob(manifests, 'guard'));
     assert.deepEqual(await listEvicted(api), []);
   });
 
@@ -153,18 +157,18 @@ for (const [what, limit] of Object.entries({
     await schedule(api, 'application', buildApplication('2'));
     const spec = { limits: [{ type: 'Container', ...limit }] };
     await apply(api, { apiVersion: 'v1', kind: 'LimitRange', metadata: { name: 'strict', namespace }, spec });
-    await pileUpChecks(api, getCronJob(manifests, 'guard'));
+    await pileUpJobs(api, getCronJob(manifests, 'guard'));
     assert.deepEqual(await listEvicted(api), []);
 
     await addNode(api, 'cp-2');
-    await waitUntil('a check has a node', async () => listScheduled(await listPods(api, 'check')).length > 0);
+    await waitUntil('a check has a node', async () => listScheduled(await listPods(api, 'job')).length > 0);
   });
 
 test("with the manual's guard.requests, one check starts on a node without free CPU, and nothing preempts it", async () => {
   await using cluster = await startKubernetes(2, { guard: { requests: { cpu: '0', memory: '0' } } });
   const { api, manifests } = cluster;
   await schedule(api, 'application', buildApplication('2'));
-  const [check, ...others] = listScheduled(await pileUpChecks(api, getCronJob(manifests, 'guard')));
+  const [check, ...others] = listScheduled(await pileUpJobs(api, getCronJob(manifests, 'guard')));
   assert.deepEqual([others, await listEvicted(api)], [[], []]);
   // kubelet evicts no pod with such a priority (IsCriticalPod in its pkg/kubelet/types).
   assert.ok(check && check.spec.priority >= 2e9);
@@ -183,23 +187,78 @@ test("with the manual's guard.requests, one check starts on a node without free 
   assert.deepEqual(await listEvicted(api), ['application']);
 });
 
-test('frequent backups that never start evict nothing, and leave room for the nightly run', async () => {
-  await using cluster = await startKubernetes(110, { backup: { schedule: '*/2 * * * *' } });
-  const { api, manifests } = cluster;
-  await schedule(api, 'application', buildApplication('1550m'));
-  await pileUpChecks(api, getCronJob(manifests, 'backup'));
-  assert.deepEqual(await listEvicted(api), []);
-  await apply(api, buildJob(getCronJob(manifests), 'run'));
-  await waitUntil('an eviction', async () => (await listEvicted(api)).length > 0);
-  assert.match((await listEvicted(api)).join(), /^check-[^,]+$/);
-});
+/** Books 1,960 MiB of the node's 2 GiB, so that a run preempts one application. */
+async function bookNode(api: ApiServer): Promise<void> {
+  const system = buildApplication('0', '600Mi', 'system');
+  await schedule(api, 'system', {
+    ...system,
+    spec: { ...system.spec, priorityClassName: 'system-node-critical' },
+  });
+  const applications = Array.from({ length: 8 }, (_, at) =>
+    buildApplication('0', '170Mi', `application-${at}`),
+  );
+  await schedule(api, 'application', ...applications);
+}
 
-test("control: with a run's pod, the checks evict the application", async (t) => {
+/** Removes evicted pods, as kubelet would, until the scheduler places no more. @returns how many applications are gone */
+async function countPreempted(api: ApiServer, placed: number): Promise<number> {
+  await waitUntil(`${placed} of the chart's pods have a node`, async () => {
+    for (const name of await listEvicted(api))
+      await api.kubectl('delete', 'pod', name, '-n', namespace, '--force');
+    const pods = await listPods(api, 'job');
+    return (
+      listScheduled(pods).length >= placed &&
+      pods.every(({ spec, status }) => spec.nodeName ?? !status.nominatedNodeName)
+    );
+  });
+  return 8 - (await listPods(api, 'application')).length;
+}
+
+for (const [values, component] of [
+  [{ schedule: '@hourly' }, undefined],
+  [{ schedule: '0,30 3 * * *' }, undefined],
+  [{ schedule: '@hourly', hostNetwork: false }, undefined],
+  [{ backup: { schedule: '*/15 * * * *' } }, 'backup'],
+  [{ backup: { schedule: '*/2 * * * *' } }, 'backup'],
+  [{ guard: { requests: { cpu: '100m', memory: '192Mi' } }, hostNetwork: false }, 'guard'],
+] as const)
+  test(`Jobs that never start preempt only what one pod needs: ${JSON.stringify(values)}`, async () => {
+    await using cluster = await startKubernetes(110, values);
+    const { api, manifests } = cluster;
+    await bookNode(api);
+    await pileUpJobs(api, getCronJob(manifests, component), 6);
+    assert.equal(await countPreempted(api, 1), 1);
+    assert.equal(listScheduled(await listPods(api, 'job')).length, 1);
+  });
+
+test('control: without the limit for each node, they preempt most applications', async () => {
   await using cluster = await startKubernetes();
   const { api, manifests } = cluster;
-  await schedule(api, 'application', buildApplication('1550m'));
-  t.diagnostic(formatRequests(await pileUpChecks(api, getCronJob(manifests))));
-  await waitUntil('an eviction', async () => (await listEvicted(api)).includes('application'));
+  await bookNode(api);
+  const run = getCronJob(manifests);
+  const { template } = run.spec.jobTemplate.spec;
+  template.spec = omitNodeLimit(template.spec);
+  await pileUpJobs(api, run, 6);
+  assert.ok((await countPreempted(api, 6)) > 4);
+});
+
+test('a stuck run blocks no backup, no run with other labels or annotations, and no other node', async () => {
+  await using cluster = await startKubernetes(110, { backup: { schedule: '@hourly' } });
+  const { api, manifests } = cluster;
+  assert.equal(listScheduled(await pileUpJobs(api, getCronJob(manifests), 2)).length, 1);
+
+  const jobs = [buildJob(getCronJob(manifests, 'backup'), 'other-backup')];
+  for (const key of ['podLabels', 'podAnnotations']) {
+    const values = { backup: { schedule: '@hourly' }, [key]: { 'sidecar.istio.io/inject': 'false' } };
+    jobs.push(buildJob(getCronJob(await render({ values })), `other-${key.toLowerCase()}`));
+  }
+  assert.equal(listScheduled(await schedule(api, 'other', ...jobs)).length, 3);
+
+  await addNode(api, 'cp-2');
+  await waitUntil(
+    'both runs have a node',
+    async () => listScheduled(await listPods(api, 'job')).length === 2,
+  );
 });
 
 test('later checks leave an unfinished one alone, and move to another node if its node dies', async () => {
@@ -233,7 +292,9 @@ test('runs stay on the control-plane node that a weight of 1 prefers, although i
   await schedule(api, 'application', buildApplication('300m'));
   await api.kubectl('label', 'node/cp-1', 'ssd=');
   for (const name of ['cp-2', 'cp-3']) await addNode(api, name);
-  const jobs = ['run-1', 'run-2'].map((name) => buildJob(getCronJob(manifests), name));
+  // The values differ, or the runs would not share a node.
+  const next = await render({ values: { ...preferSsd(1), dryRun: true } });
+  const jobs = [manifests, next].map((one, at) => buildJob(getCronJob(one), `run-${at}`));
   assert.deepEqual(
     (await schedule(api, 'run', ...jobs)).map(({ spec }) => spec.nodeName),
     ['cp-1', 'cp-1'],

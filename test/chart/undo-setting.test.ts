@@ -8,6 +8,7 @@ import { readAdvisedFlag } from '../support/kubernetes/notes.ts';
 import { runProgram } from '../support/process/run-program.ts';
 import { helm, type HelmVersion } from '../support/tools/tools.ts';
 import { createNamespaces, startServer } from './server.ts';
+import { omitNodeLimit } from './node-limit.ts';
 
 /** Follows "Undo a setting" of docs/install.md on a real API server. */
 
@@ -30,7 +31,7 @@ async function install(version: HelmVersion, values: object, ...flags: string[])
   async function apply(command: string, given: object, more: string[]) {
     const args = [command, 'etcd-upkeep', CHART, '-n', namespace, SKIP_OPENAPI, ...more, '--values=-'];
     await runProgram(await helm(version), args, { env: server.api.env, input: JSON.stringify(given) });
-    const { nodeSelector, affinity, containers } = getPod(await server.listObjects(namespace));
+    const { nodeSelector, affinity, containers } = omitNodeLimit(getPod(await server.listObjects(namespace)));
     return { nodeSelector, affinity, env: containers[0].env };
   }
   return {

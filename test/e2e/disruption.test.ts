@@ -6,6 +6,7 @@ import { parseManifest } from '../../src/backup/manifest.ts';
 import { listFiles } from '../support/backups/stored-backup.ts';
 import { fill } from '../support/etcd/fill.ts';
 import { type Node, startNode } from '../support/kubernetes/node.ts';
+import { apply } from '../support/kubernetes/pods.ts';
 import { assertReport } from '../support/run/assertions.ts';
 import { LOCK_KEY } from '../support/run/lock.ts';
 import { waitUntil } from '../support/util/wait.ts';
@@ -18,6 +19,7 @@ import {
   listJobPods,
   NAMESPACE,
   parseJobLog,
+  RELEASE,
   readJobLog,
   upgrade,
   waitForJob,
@@ -34,12 +36,19 @@ before(async () => {
 
 after(() => node[Symbol.asyncDispose]());
 
+/** Creates a Job whose pod starts beside another run, as it would on a second node. */
+async function createOverlappingJob(name: string): Promise<void> {
+  const args = ['create', 'job', `--from=cronjob/${RELEASE}`, name, '--dry-run=client', '--output=json'];
+  const job = await node.kubectl('-n', NAMESPACE, ...args);
+  await apply(node, JSON.parse(job.replaceAll(/(?<=pod-spec-hash": ")\w+/g, name)));
+}
+
 test('if a manual and a scheduled run overlap, one exits with 6, and its Job is not retried', async () => {
   // A run defragments whatever it finds, and then waits for so long that the other one meets it.
   const defrag = { minDbSize: 0, minFragmentation: 0, wait: '12s' };
   await install(node, { values: { schedule: getPastSchedule(), lockTtl: '5s', lockWait: '0s', defrag } });
   const scheduled = await fireSchedule(node);
-  await createJob(node, 'manual-1');
+  await createOverlappingJob('manual-1');
   const [first, second] = await Promise.all([waitForJob(node, scheduled), waitForJob(node, 'manual-1')]);
   const codes = [first, second].map(({ pods }) => pods.map(({ exitCode }) => exitCode));
   assert.deepEqual(
@@ -98,7 +107,7 @@ test('if two manual runs overlap, the second waits, and they never work at the s
     values: { suspend: true, lockTtl: '10m', lockWait: '0s', defrag: { enabled: false } },
   });
   const known = await listFiles(node.backups);
-  await Promise.all([createJob(node, 'manual-2'), createJob(node, 'manual-3')]);
+  await Promise.all([createJob(node, 'manual-2'), createOverlappingJob('manual-3')]);
   const jobs = await Promise.all([waitForJob(node, 'manual-2'), waitForJob(node, 'manual-3')]);
   const logs = await Promise.all(jobs.map((job) => readJobLog(node, job)));
   const output = logs.map(({ text }) => text).join('\n\n');
