@@ -32,7 +32,8 @@ Arguments: root, directory, variables (those that it reads from a file).
 {{- $mounted := $volumes }}
 {{- with $.variables }}
 {{- $mounted = append $mounted (dict "name" "settings" "mount" (dict "mountPath" $.directory "readOnly" true) "hostPath" (dict "path" $.directory "type" "Directory")) }}
-{{- range . }}{{ $env = without $env . }}{{ end }}
+{{- /* Node ignores NODE_EXTRA_CA_CERTS in --env-file. */}}
+{{- range . }}{{ if or .valueFrom (ne .name "NODE_EXTRA_CA_CERTS") }}{{ $env = without $env . }}{{ end }}{{ end }}
 {{- end -}}
 apiVersion: v1
 kind: Pod

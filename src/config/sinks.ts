@@ -102,32 +102,16 @@ function isPlain({ pathname, search, hash, username, password }: URL): boolean {
 }
 
 /** This machine itself is never reached through a proxy. */
-const LOOPBACK = ['localhost', '127.0.0.0-127.255.255.255', '::1', '[::1]'];
+const LOOPBACK = ['localhost', '127.0.0.0/8', '::1'];
 
-/** Translates NO_PROXY for Node's agents, which know neither networks nor "a domain and all hosts in it". */
+/** Translates NO_PROXY for Node's agents, in which only a leading dot means "a domain and all hosts in it". */
 function parseNoProxy(text: string): string {
   const entries = text.split(/[\s,]+/).filter((entry) => entry !== '');
   return [...LOOPBACK, ...entries.flatMap(toNodeEntries)].join(',');
 }
 
-function toNodeEntries(entry: string): string[] {
-  const range = toAddressRange(entry);
-  if (range !== undefined) return [range];
-  return /^[a-z0-9][a-z0-9.-]*$/i.test(entry) && !isIPv4(entry) ? [entry, `.${entry}`] : [entry];
-}
-
-/** Converts `10.0.0.0/8` to `10.0.0.0-10.255.255.255`. */
-function toAddressRange(entry: string): string | undefined {
-  const [, address = '', bits = ''] = /^([\d.]+)\/(\d{1,2})$/.exec(entry) ?? [];
-  if (!isIPv4(address) || Number(bits) > 32) return undefined;
-  const number = address.split('.').reduce((sum, part) => sum * 256 + Number(part), 0);
-  const size = 2 ** (32 - Number(bits));
-  const first = Math.floor(number / size) * size;
-  return `${formatIpv4(first)}-${formatIpv4(first + size - 1)}`;
-}
-
-const formatIpv4 = (number: number): string =>
-  [24, 16, 8, 0].map((shift) => Math.floor(number / 2 ** shift) % 256).join('.');
+const toNodeEntries = (entry: string): string[] =>
+  /^[a-z0-9][a-z0-9.-]*$/i.test(entry) && !isIPv4(entry) ? [entry, `.${entry}`] : [entry];
 
 /** The incoming webhooks of chat services, by their host and path. */
 const WEBHOOKS = {

@@ -142,7 +142,7 @@ const selectSettings = (env: ReleaseSettings['env']): Variables =>
       isKnown(name) ||
       isForCopy(name) ||
       findNearMiss(name, value) ||
-      /^(ETCDCTL|BACKUP|COMPACTION|DEFRAG|AWS|NODE_EXTRA)_/.test(name)
+      /^(ETCDCTL|BACKUP|COMPACTION|DEFRAG|AWS|NODE_EXTRA|SSL_CERT)_/.test(name)
         ? [[name, value]]
         : [],
     ),
@@ -150,7 +150,7 @@ const selectSettings = (env: ReleaseSettings['env']): Variables =>
 
 const isPath = (name: string): boolean =>
   ['file', 'store'].includes(getSecrecy(name)) ||
-  ['ETCD_DATA_DIR', 'ETCD_DEFAULT_DATA_DIR', 'METRICS_TEXTFILE', 'NODE_EXTRA_CA_CERTS'].includes(name);
+  /^(ETCD_(DEFAULT_)?DATA_DIR|METRICS_TEXTFILE|NODE_EXTRA_CA_CERTS|SSL_CERT_(FILE|DIR))$/.test(name);
 
 function overrideVariables(base: Variables, overrides: Variables): Variables {
   return { ...omitCredentials(base, Object.keys(overrides)), ...overrides };

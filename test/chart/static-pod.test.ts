@@ -89,6 +89,12 @@ test('the default static pod needs only the files of kubeadm', async () => {
   );
 });
 
+test('the static pod has NODE_EXTRA_CA_CERTS from its start, and the CA of backup.s3.ca at that path', async () => {
+  const variable = { name: 'NODE_EXTRA_CA_CERTS', value: '/store-ca/ca.crt' };
+  const [container] = (await renderStaticPod({ ...EVERYTHING, extraEnv: [variable] })).spec.containers;
+  assert.partialDeepStrictEqual(container, { env: [variable], volumeMounts: [{ mountPath: '/store-ca' }] });
+});
+
 test('the static pod refers to no API object, and its ConfigMap holds no secret', async () => {
   const data = await renderData({ values: EVERYTHING });
   const { spec }: StaticPod = parse(data['pod.yaml'] ?? '');

@@ -74,6 +74,11 @@ test("a file of a deleted volume comes from the static pod's directory, or is re
   assert.equal(env['AWS_CA_BUNDLE'], '/etc/guard/store-ca/ca.crt');
 });
 
+test('an exported SSL_CERT_FILE reaches the command', async () => {
+  const { env } = await load({}, ['SSL_CERT_FILE=/usr/local/ca.crt']);
+  assert.match(env['SSL_CERT_FILE'] ?? '', /.\/usr\/local\/ca\.crt$/);
+});
+
 test("the static pod's secrets are read, but not mixed with the user's credentials", async () => {
   const files = {
     'state/run-a.json': describeContainer(1, ['AWS_REGION=r'], {}, [

@@ -147,8 +147,8 @@ describe('proxies', () => {
       HTTPS_PROXY,
       NO_PROXY: 'example.com, .svc,10.96.0.0/12 192.168.1.7,*.internal,minio:9000,[fd00::1]',
     });
-    const loopback = 'localhost,127.0.0.0-127.255.255.255,::1,[::1]';
-    const listed = 'example.com,.example.com,.svc,10.96.0.0-10.111.255.255,192.168.1.7,*.internal,minio:9000';
+    const loopback = 'localhost,127.0.0.0/8,::1';
+    const listed = 'example.com,.example.com,.svc,10.96.0.0/12,192.168.1.7,*.internal,minio:9000';
     assert.equal(proxies?.direct, `${loopback},${listed},[fd00::1]`);
     assert.match(loadAccess({ HTTPS_PROXY, NO_PROXY: 'a', no_proxy: 'b' }).proxies?.direct ?? '', /,b,\.b$/);
   });
