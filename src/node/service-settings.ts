@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import type { Environment } from '../config/environment.ts';
 import { findNearMiss } from '../config/near-misses.ts';
 import { isForCopy } from '../config/stores/copy-environment.ts';
-import { isKnown } from '../config/variables.ts';
+import { getSecrecy, isKnown } from '../config/variables.ts';
 import { Failure } from '../errors.ts';
 import { readSettingsFile } from '../util/fs.ts';
 
@@ -38,7 +38,7 @@ interface IgnoredLine {
   variable: string;
   /** Follows the variable's name. It does not quote the value. */
   message: string;
-  /** Whether a run would lack a safeguard or use another store without this line. */
+  /** Whether a run would lack a safeguard, use another store or leak a secret. */
   isRefused: boolean;
 }
 
@@ -54,10 +54,13 @@ export async function checkServiceSettings(env: Environment, read = readSettings
     const safeguard = isOurs && found?.intended !== name ? undefined : found;
     const variable = safeguard?.intended ?? name;
     if ((!isOurs && safeguard === undefined) || env[variable] === value) return [];
+    // As part of another value, a secret would be logged, or sent to a monitor.
+    const leaks =
+      getSecrecy(name) !== 'public' && Object.values(env).some((one) => one?.includes(`${name}=`));
     return {
       variable,
       message: `is not set by line ${line} of ${PATH}: systemd reads no such assignment there. Start a line with ${variable}=VALUE, and check the lines above for an open quote or a final backslash`,
-      isRefused: safeguard?.isHarmless === false && value !== '',
+      isRefused: (safeguard?.isHarmless === false || leaks) && value !== '',
     };
   });
 }

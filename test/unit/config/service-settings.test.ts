@@ -139,6 +139,12 @@ test('a line is refused if a run would lack its safeguard', async () => {
     ['export BACKUP_KEEP_DAILY', undefined, { BACKUP_KEEP_DAILY: '14' }],
     ['export BACKUP_KEEP_DAILY BACKUP_KEEP_WEEKLY', undefined, { BACKUP_KEEP_DAILY: '14' }],
     ['export BACKUP_KEEP_DAILY # two weeks', undefined, { BACKUP_KEEP_DAILY: '14' }],
+    [
+      'HEARTBEAT_URL=https://monitor.example/\\\nAWS_SECRET_ACCESS_KEY=hunter2',
+      'AWS_SECRET_ACCESS_KEY',
+      { HEARTBEAT_URL: 'https://monitor.example/AWS_SECRET_ACCESS_KEY=hunter2' },
+    ],
+    ['export AWS_SECRET_ACCESS_KEY=hunter2'],
     ['export DRY_RUN=false'],
     ['export BACKUP_AGE_RECIPIENTS='],
     ['export LOG_LEVEL=debug'],
