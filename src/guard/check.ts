@@ -8,14 +8,14 @@ import type { Orders } from '../run/plan/decision.ts';
 import { findFullestMember, formatQuotaUsage } from '../run/plan/quota.ts';
 import type { Report } from '../run/report.ts';
 import { toResourcePath } from '../util/etcd-keys.ts';
-import type { Action, Observed, Observers } from './decide/action.ts';
+import type { Action, ClusterProbe, Observed, Observers, ProbeFacts } from './decide/action.ts';
 import { decide } from './decide/decide.ts';
 import { findAssessmentLimit, findRecentOutage } from './decide/next.ts';
 import { toGuardPolicy, toSizes } from './decide/rescue.ts';
 import type { GuardState } from './decide/state.ts';
 import * as notices from './notify/notices.ts';
 import { findEmptyPrefixes, probeCluster, readModRevision } from './observe/probe.ts';
-import type { CheckResult, ClusterProbe, LogFinding, ProbedResult, ProbeFacts } from './result.ts';
+import type { CheckResult, LogFinding, ProbedResult } from './result.ts';
 
 /** A configuration without problems. */
 type Ready = Extract<Configuration, { ok: true }>;

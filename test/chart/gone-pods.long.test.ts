@@ -76,14 +76,16 @@ test('runs shows an earlier attempt that the Job has not counted', async () => {
   assert.match(String(await readRow('retried')), /earlier attempt/);
 });
 
+const listStatusJobs = async () =>
+  JSON.parse(await kubectl('get', 'jobs', '--selector=etcd-upkeep/command=status', '--output=json')).items;
+
 /** What the plugin tells `status` of the last drill, without its time. */
 async function readLastDrill(...flags: string[]): Promise<string> {
   const plugin = spawn(PLUGIN, ['status', '-n', 'ops', ...flags], { env, stdio: 'ignore' });
   guardProcess(plugin);
-  const list = async () =>
-    JSON.parse(await kubectl('get', 'jobs', '--selector=etcd-upkeep/command=status', '--output=json')).items;
-  await waitUntil('a Job of status', async () => (await list()).length > 0);
-  const variables: { name: string; value: string }[] = (await list())[0].spec.template.spec.containers[0].env;
+  await waitUntil('a Job of status', async () => (await listStatusJobs()).length > 0);
+  const variables: { name: string; value: string }[] = (await listStatusJobs())[0].spec.template.spec
+    .containers[0].env;
   plugin.kill();
   await once(plugin, 'close');
   const value = variables.find(({ name }) => name === 'ETCD_UPKEEP_LAST_DRILL')?.value;

@@ -44,12 +44,13 @@ const assumed = { quotas: {} };
 const none: Quota = { kind: 'none' };
 const unlimited = { quotas: Object.fromEntries(['a', 'b', 'c'].map((name) => [toMemberId(name), none])) };
 
+const explain = (action: Action) =>
+  'reason' in action ? action.reason : 'finding' in action ? action.finding?.reason : undefined;
+
 /** Asserts the name of each action, and compares the reasons with a snapshot. */
 function assertKinds(t: TestContext, cases: Record<string, [Action, name: string]>): void {
   const entries = Object.entries(cases);
   for (const [title, [action, name]] of entries) assert.equal(action.name, name, title);
-  const explain = (action: Action) =>
-    'reason' in action ? action.reason : 'finding' in action ? action.finding?.reason : undefined;
   t.assert.snapshot(Object.fromEntries(entries.map(([title, [action]]) => [title, explain(action)])));
 }
 

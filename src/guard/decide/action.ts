@@ -1,11 +1,41 @@
 import type { Diagnostic } from '../../errors.ts';
-import type { ClusterStatus } from '../../etcd/types.ts';
+import type { Alarm, ClusterStatus, Member, Quota } from '../../etcd/types.ts';
 import type { Orders } from '../../run/plan/decision.ts';
 import type { FullestMember } from '../../run/plan/quota.ts';
 import type { Cause } from '../estimate/cause.ts';
-import type { CheckResult, ClusterProbe, ProbeFacts } from '../result.ts';
+import type { Sizes } from './pace.ts';
 
 // What the guard's decision takes and returns.
+
+/** The state of a cluster from which `guard` decides whether a run is needed. */
+export interface ClusterProbe {
+  /** All members. Those that respond have a status. */
+  members: readonly Member[];
+  quotas: Readonly<Record<string, Quota>>;
+  alarms: readonly Alarm[];
+  /** The value of the lock's key, if a run holds it. */
+  lock: string | undefined;
+  clusterId: string;
+  /** The first endpoint that responds. */
+  endpoint: string;
+  /** Warnings about the settings and an unfinished restore, which a run finds by itself. */
+  warnings: readonly Diagnostic[];
+}
+
+/** What the probe at the start of a check has shown. */
+export interface ProbeFacts extends Sizes {
+  clusterId: string;
+  revision: number;
+  /** That of the fullest member; 0 if there is none, or it is unknown. */
+  quotaBytes: number;
+  isAtNoSpace: boolean;
+  /** Whether NOSPACE is on, or a file has reached GUARD_QUOTA_USAGE. */
+  isNearlyFull: boolean;
+  /** Whether a run holds the lock. */
+  isBusy: boolean;
+  /** Whether NOSPACE, or a crash that it has caused, keeps Kubernetes from starting the next check. */
+  blocksJobs: boolean;
+}
 
 /** What one check has observed so far. */
 export interface Observed {
@@ -88,9 +118,12 @@ export type Action = { postponement?: string } & (
   | { name: 'leave'; finding?: { message: string; reason: string } }
 );
 
+/** `recent`: a rescue has stopped a write loop, now or within GUARD_MIN_PAUSE. `awaited`: a defragmentation waits for one. */
+export type Loop = 'recent' | 'awaited';
+
 interface Explained {
   reason: string;
-  loop?: CheckResult['loop'];
+  loop?: Loop;
   /** The usage from which a growing file can change the decision. */
   reassessUsage?: number;
 }

@@ -1,8 +1,7 @@
 import { EXIT } from '../../errors.ts';
 import { allowsShortening } from '../../run/plan/compact.ts';
 import { MINUTE_MS } from '../../util/async.ts';
-import type { ProbeFacts } from '../result.ts';
-import type { Observed } from './action.ts';
+import type { Observed, ProbeFacts } from './action.ts';
 import { fillsBefore, measurePace, type Sizes, USUAL_BACKUP_SPEED } from './pace.ts';
 import { type GuardPolicy, hasPassedDefragUsage, toLevel, URGENT_USAGE } from './rescue.ts';
 import { type GuardState, HANDOVER_MS, hasBackup, hasRoom } from './state.ts';

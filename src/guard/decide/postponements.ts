@@ -1,3 +1,4 @@
+import { formatScope } from '../../run/plan/decision.ts';
 import { MAX_USAGE } from '../../run/plan/quota.ts';
 import { formatDuration } from '../../util/format.ts';
 import type { Action, Observed } from './action.ts';
@@ -9,7 +10,7 @@ import {
   mayRunUrgently,
   type Situation,
 } from './next.ts';
-import { formatScope, type GuardPolicy, URGENT_USAGE } from './rescue.ts';
+import { type GuardPolicy, URGENT_USAGE } from './rescue.ts';
 import { hasRoom } from './state.ts';
 import { decideOnSteadyFile } from './steady.ts';
 

@@ -1,7 +1,7 @@
 import type { Config } from '../../config/config.ts';
 import { listMessages } from '../../errors.ts';
 import { type ClusterStatus, getVoters } from '../../etcd/types.ts';
-import type { Orders, Policy } from '../../run/plan/decision.ts';
+import { formatScope, type Orders, type Policy } from '../../run/plan/decision.ts';
 import { decideDefragmentation, decideMembers, explainUpgrade } from '../../run/plan/defragment.ts';
 import { type FullestMember, findFullestMember, formatQuotaUsage, getQuota } from '../../run/plan/quota.ts';
 import { formatMebibytes, formatPercent } from '../../util/format.ts';
@@ -120,7 +120,3 @@ function explainLongPause(
 const adviseOnPause = ({ defrag }: Policy): string =>
   'To shrink the file now, raise DEFRAG_MAX_PAUSE (in the chart, defrag.maxPause, which also applies to scheduled runs). ' +
   `Otherwise the guard can defragment when the file reaches ${formatPercent(defrag.quotaUsage)} of the quota (DEFRAG_QUOTA_USAGE).`;
-
-/** Follows "the last backup" in a message, if the store may have only those of this node. */
-export const formatScope = ({ backup }: Pick<Policy, 'backup'>): string =>
-  backup.node === undefined ? '' : ' that this node can see';

@@ -1,7 +1,8 @@
 import type { Config } from '../../config/config.ts';
 import { EXIT } from '../../errors.ts';
 import { MINUTE_MS } from '../../util/async.ts';
-import type { CheckResult, ProbedResult, ProbeFacts } from '../result.ts';
+import type { CheckResult, ProbedResult } from '../result.ts';
+import type { ProbeFacts } from './action.ts';
 import { fillsBefore, measurePace, type Pace, type Sizes } from './pace.ts';
 
 /** What the guard's decisions remember. Times are those of `performance.now()`, and usages are parts of the quota. */

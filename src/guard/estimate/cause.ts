@@ -1,9 +1,9 @@
 import type { Config } from '../../config/config.ts';
 import type { RewrittenKey } from '../../etcd/recent-writes.ts';
+import { formatScope } from '../../run/plan/decision.ts';
 import { formatUsageCommand, IN_A_JOB } from '../../run/plan/quota.ts';
 import { toResourcePath } from '../../util/etcd-keys.ts';
 import { escapeControls, formatBytes, pluralize } from '../../util/format.ts';
-import { formatScope } from '../decide/rescue.ts';
 import type { Space } from './space.ts';
 import type { Growth } from './growth.ts';
 import { describeTopResource, type TopResource } from './top-resource.ts';

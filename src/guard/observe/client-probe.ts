@@ -6,7 +6,7 @@ import { inspect } from '../../etcd/cluster/inspect.ts';
 import { tryEachVoter } from '../../etcd/cluster/members.ts';
 import { toEtcdError } from '../../etcd/errors.ts';
 import { LOCK_KEY } from '../../util/etcd-keys.ts';
-import type { ClusterProbe } from '../result.ts';
+import type { ClusterProbe } from '../decide/action.ts';
 
 /** Probes with a run's client, which costs more than the guard's own. @throws Failure `unreachable`, also without a quorum; `configuration` */
 export async function probeWithClient(settings: EtcdSettings, signal: AbortSignal): Promise<ClusterProbe> {

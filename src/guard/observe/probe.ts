@@ -19,7 +19,7 @@ import { explainUnsupportedVersion } from '../../etcd/versions.ts';
 import type { ListedMember, Member, MemberStatus, Quota } from '../../etcd/types.ts';
 import { encodeMessage } from '../../etcd/grpc/message.ts';
 import { GrpcSession } from '../../etcd/grpc/session.ts';
-import type { ClusterProbe } from '../result.ts';
+import type { ClusterProbe } from '../decide/action.ts';
 
 /** The status and the quota of one member. */
 interface MemberProbe {

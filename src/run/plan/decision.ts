@@ -56,3 +56,7 @@ export type Policy = Pick<
   | 'quotaBytes'
   | 'deadlineSeconds'
 >;
+
+/** Follows "the last backup" in a message, if the store may have only those of this node. */
+export const formatScope = ({ backup }: Pick<Policy, 'backup'>): string =>
+  backup.node === undefined ? '' : ' that this node can see';

@@ -1,13 +1,19 @@
 import assert from 'node:assert/strict';
 import type { Config } from '../../../src/config/config.ts';
 import type { ClusterStatus } from '../../../src/etcd/types.ts';
-import type { Action, Assessment, Observed, Observers } from '../../../src/guard/decide/action.ts';
+import type {
+  Action,
+  Assessment,
+  Observed,
+  Observers,
+  ProbeFacts,
+} from '../../../src/guard/decide/action.ts';
 import { decide } from '../../../src/guard/decide/decide.ts';
 import type { Situation } from '../../../src/guard/decide/next.ts';
 import { toGuardPolicy, toSizes } from '../../../src/guard/decide/rescue.ts';
 import { createState, type GuardState } from '../../../src/guard/decide/state.ts';
 import { examineMember } from '../../../src/guard/observe/examine.ts';
-import type { CheckResult, ProbedResult, ProbeFacts } from '../../../src/guard/result.ts';
+import type { CheckResult, ProbedResult } from '../../../src/guard/result.ts';
 import { findFullestMember } from '../../../src/run/plan/quota.ts';
 import { fakeThreeMembers, loadPolicy } from './cluster-status.ts';
 
