@@ -21,10 +21,11 @@ const backUp = async (): Promise<string> =>
   /\d{8}T\d{6}Z-\d+\.db\.zst/.exec(await paste('kubectl etcd-upkeep run --node cp-1'))?.[0] ?? assert.fail();
 
 async function readStatus() {
-  await paste('kubectl etcd-upkeep status | tail -n 3');
+  const text = await paste('kubectl etcd-upkeep status | tail -n 3');
   const { lastDrill, verdict } = JSON.parse(
     await paste('kubectl etcd-upkeep status -o json 2>/dev/null | tr -d " \\n"'),
   );
+  assertMentions(text, lastDrill.result); // The first call comes before the drill's Job has ended.
   return [lastDrill.result, verdict.needsAction, verdict.code];
 }
 
@@ -72,7 +73,7 @@ test('list and runs notice a node that has just lost its power', async () => {
   assert.match(await paste('kubectl etcd-upkeep runs'), / stuck +cp-3 +- .*not ready/);
 
   await kube('uncordon', 'cp-1');
-  await kube('taint', 'node/cp-3', 'node.kubernetes.io/out-of-service=nodeshutdown:NoExecute');
+  await kube('taint', 'node', 'cp-3', 'node.kubernetes.io/out-of-service=nodeshutdown:NoExecute');
   await poll('another pod', async () =>
     (await kube('get', 'pods', '-l=job-name=stuck', '-o=wide')).includes('cp-1'),
   );

@@ -38,7 +38,7 @@ test('after a mistake, --before and --into refuse the older backup, and fetch wa
     ['restore latest --into /var/restore/into', 5],
     ['fetch latest /var/tmp/snapshot.db', 0],
   ] as const) {
-    const output = await second.shell(`etcd-upkeep ${command} 2>&1; echo "exit $?"`);
+    const output = await second.shell(`set +e; etcd-upkeep ${command} 2>&1; echo "exit $?"`);
     t.diagnostic(output);
     assertMentions(output, '[restore-newer-data]', 'cp-1', newer, `exit ${code}`);
   }

@@ -102,7 +102,7 @@ test("an operator's files in the restore's directory are not deleted, but those 
 
 test("the plan has the age of an old backup, and the Kubespray preset's directory is preferred", async () => {
   await backUp(node, await shiftClock(-30));
-  assert.match(await showPlan(), /\/var\/backups\/etcd-upkeep.*30d.*BACKUP_STORE/s);
+  assertMentions(await showPlan(), '30d', '/var/backups/etcd-upkeep', 'restore.md#find-the-backups');
   const directory = `${node.root}/var/backups/upkeep`;
   const name = await backUp(node, { BACKUP_STORE: directory });
   assertMentions(await showPlan(), name, '--store /var/backups/etcd-upkeep');

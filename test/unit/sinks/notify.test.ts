@@ -45,7 +45,7 @@ async function send(env: Record<string, string>, changes = {}, signal = new Abor
 test('a section of the manual becomes a command that can be copied', async () => {
   await using hook = await startWebhook();
   const sections = globSync('src/**/*.ts', { cwd: REPOSITORY })
-    .filter((file) => !/^src\/(restore|repository\/(open|other-nodes|unmounted))/.test(file)) // These send no notification.
+    .filter((file) => !/^src\/(restore|repository\/(doubt|open|unmounted))/.test(file)) // These send no notification.
     .flatMap((file) => read(file).match(/(?<=docs\/)[\w-]+\.md#[\w-]+(?=.*['`][,;)]*$)/gm) ?? []);
   assert.ok(sections.includes('stores.md#backups-that-are-gone'));
   for (const section of new Set(sections)) {
