@@ -40,6 +40,7 @@ const total: Result = { passed: 0, failed: 0, skipped: 0, failures: [], ...readJ
 const interrupt = new AbortController();
 const { signal } = interrupt;
 let bundled: Promise<string> | undefined;
+let toolsMs = 0;
 
 const readSize = (file: string): number => statSync(join(REPOSITORY, file)).size;
 
@@ -94,8 +95,10 @@ async function bundleJob(): Promise<string> {
 async function prepareTier(name: string, tier: Tier): Promise<NodeJS.ProcessEnv> {
   const env = { ...process.env };
   if ((positionals.includes(name) || name === 'e2e') && tier.tools.length > 0) {
+    const begun = performance.now();
     // Niced, because other tiers are already running.
     await runCommand('nice', '-n', '10', process.execPath, 'test/runner/tools.ts', name);
+    toolsMs += performance.now() - begun;
   }
   if (name !== 'unit') env.JOB_SCRIPT ??= await (bundled ??= bundleJob());
   return { ...env, ...(await tier.prepare?.()) };
@@ -151,6 +154,15 @@ async function runAll(files: string[]): Promise<void> {
   }
 }
 
+/** Prints the ten slowest files. Files overlap, so the CPU time shows better what the run would gain without one. */
+function printTimes(): void {
+  const slowest = Object.entries(times).toSorted(([, a], [, b]) => b.seconds - a.seconds);
+  print('\n time    CPU');
+  for (const [file, { seconds, cpu }] of slowest.slice(0, 10))
+    print(`${clock(seconds * 1000).padStart(5)}  ${clock(cpu * 1000).padStart(5)}  ${file}`);
+  print(`${clock(toolsMs).padStart(5)}         finding or building tools\n`);
+}
+
 function readJson(path: string | undefined): object {
   return path !== undefined && existsSync(path) ? JSON.parse(readFileSync(path, 'utf8') || '{}') : {};
 }
@@ -169,6 +181,7 @@ await runAll(selectFiles());
 
 if (!signal.aborted && patterns.length === 0) writeJson(TIMES, { ...readJson(TIMES), ...times });
 if (values.results !== undefined) writeJson(values.results, total);
+if (Object.keys(times).length > 10) printTimes();
 if (total.failed > 0) print(`\nWhat failed:\n\n${total.failures.join('\n\n')}\n`);
 print(
   `${signal.aborted ? 'interrupted after' : 'finished in'} ${clock(performance.now())}, ${total.skipped} skipped`,
