@@ -94,6 +94,9 @@ export async function findDoubt(
   return isDefault && agreement === 'outvoted' ? 'the members differed in the last run' : undefined;
 }
 
+const LIST_ALL =
+  'Run etcd-upkeep list on each control-plane node, and use the name of the right backup on its node';
+
 /** Says why a newer backup is, or may be, on another node. Undefined if nothing suggests that. */
 export function explainNewerBackup(
   own: (BackupFacts & { overdueAfterMs?: number | undefined }) | undefined,
@@ -104,16 +107,6 @@ export function explainNewerBackup(
   const isInTime = (name: string): boolean => before === undefined || getNameTime(name) < before.getTime();
   const open = losses.filter(({ backup }) => isInTime(backup));
   const isGone = ({ node }: Loss): boolean => gone.some((one) => one.node === node);
-  // The backups that follow a loss are worse, so only the last one before it counts.
-  const [loss] = open
-    .filter(({ noticedAt }) => own && Date.parse(noticedAt) > getStartTime(own))
-    .toSorted((a, b) => Date.parse(a.noticedAt) - Date.parse(b.noticedAt));
-  if (own && loss) {
-    const text = `the node ${loss.node} has a newer backup from before the suspected loss of data, ${loss.backup}. Use that name there`;
-    const isElsewhere = loss.node && loss.node !== self && !isGone(loss);
-    return isElsewhere && isOlder(own.name, loss.backup) ? { text, isRecorded: true } : undefined;
-  }
-
   // With a lower revision, etcd has started empty, or that node's clock was ahead.
   const current = [...here, ...present]
     .filter(({ name, revision }) => !own || (!isOlder(name, own.name) && revision >= own.revision))
@@ -122,25 +115,41 @@ export function explainNewerBackup(
     own !== undefined && cluster.name !== own.cluster.name;
   const others = current.filter((one) => one.name !== own?.name && (present.includes(one) || isRenamed(one)));
   const newer = others.find(({ name }) => isInTime(name));
+  const time = Math.min(now.getTime(), before?.getTime() ?? Infinity);
+  // A record from after `before` does not show which backups its node had by then.
+  const hasLater = others.some(({ name }) => !isInTime(name));
+
+  // The backups that follow a loss are worse, so only the last one before it counts.
+  const [loss] = open
+    .filter(({ noticedAt, backup }) =>
+      own ? Date.parse(noticedAt) > getStartTime(own) : !newer || isOlder(newer.name, backup),
+    )
+    .toSorted((a, b) => Date.parse(a.noticedAt) - Date.parse(b.noticedAt));
+  if (loss?.node && loss.node !== self && !isGone(loss) && (!own || isOlder(own.name, loss.backup))) {
+    const text = `the node ${loss.node} has a newer backup from before the suspected loss of data, ${loss.backup}. Use that name there`;
+    return { text, isRecorded: true };
+  }
+  if (own && loss) return undefined;
+
   if (newer !== undefined) {
     const found = `the node ${newer.node} has a newer backup, ${newer.name}, taken ${formatWhen(newer.startedAt, now)}`;
     const earlier = open.find((one) => isOlder(one.backup, newer.name) && !isGone(one));
+    const mayBeOutdated = hasLater || isOverdue(newer.startedAt, findAgeLimitMs(own, []), time);
     const text = earlier
       ? `${found}, but data loss is suspected before it. To get that data back, restore ${earlier.backup}` +
         (earlier.node ? ` on the node ${earlier.node}` : '')
-      : `${found}. Use that name there${isRenamed(newer) ? `, with --cluster ${newer.cluster.name}` : ''}`;
+      : `${found}${mayBeOutdated ? `, and another node may have a later one. ${LIST_ALL}` : '. Use that name there'}` +
+        (isRenamed(newer) ? `, with --cluster ${newer.cluster.name}` : '');
     return { text, isRecorded: true };
   }
+  if (own === undefined && hasLater)
+    return { text: `this node has no backup from before that time. ${LIST_ALL}`, isRecorded: true };
 
   // A record is written after its backup. Without one of this backup or a later one, etcd has lost or missed some.
-  // A record from after `before` does not show which backups its node had by then.
   if (own === undefined || (current.length > 0 && others.length === 0)) return undefined;
   // The gaps between one node's backups say nothing about the schedule.
-  const time = Math.min(now.getTime(), before?.getTime() ?? Infinity);
   if (!isOverdue(own.startedAt, findAgeLimitMs(own, []), time)) return undefined;
-  const text =
-    `${own.name} was taken ${formatWhen(own.startedAt, now)}, so another node may have a newer one. ` +
-    'Run etcd-upkeep list on each control-plane node, and use the name of the right backup on its node';
+  const text = `${own.name} was taken ${formatWhen(own.startedAt, now)}, so another node may have a newer one. ${LIST_ALL}`;
   return { text, isRecorded: false };
 }
 

@@ -111,6 +111,26 @@ const VIEWS: Record<string, [View, 'cp-1' | 'unknown' | undefined]> = {
     { records: [toRecord(FRESH)], before: hoursAgo(30) },
     undefined,
   ],
+  'this node has none, and the last one before a loss is from before the given time': [
+    {
+      newest: undefined,
+      records: [toRecord(takeAt(216, 'cp-4')), toRecord(LATEST, loss('open', ELSEWHERE, LATEST))],
+      before: hoursAgo(2),
+    },
+    'cp-1',
+  ],
+  'this node has none, and another had a run after the given time': [
+    { newest: undefined, records: [toRecord(LATEST)], before: hoursAgo(2) },
+    'unknown',
+  ],
+  'the same, and a third has one from before that time': [
+    { newest: undefined, records: [toRecord(ELSEWHERE), toRecord(LATEST)], before: hoursAgo(2) },
+    'unknown',
+  ],
+  'this node has none, and the only other one is overdue': [
+    { newest: undefined, records: [toRecord(takeAt(216, 'cp-1'))] },
+    'unknown',
+  ],
   'the given time is next year': [{ newest: { facts: FRESH }, before: hoursAgo(-8760) }, undefined],
   'the last one before a loss is from after the given time': [
     { records: [toRecord(LATEST, loss('open', ELSEWHERE, LATEST))], before: hoursAgo(200) },
@@ -142,7 +162,8 @@ for (const [name, [view, expected]] of Object.entries(VIEWS))
       now: NOW,
     });
     const doubt = explainNewerBackup(newest && { ...newest.facts, ...newest }, recorded, NOW, before)?.text;
-    assert.equal(doubt && (doubt.includes(ELSEWHERE.name) ? 'cp-1' : 'unknown'), expected);
+    assert.equal(doubt && (doubt.includes('etcd-upkeep list') ? 'unknown' : 'cp-1'), expected);
+    if (expected === 'cp-1') assert.ok(doubt?.includes(ELSEWHERE.name), doubt);
   });
 
 test('a member stays outvoted until a run finds no difference', () => {
