@@ -3,7 +3,14 @@ import { type Diagnostic, Failure, withCode } from '../errors.ts';
 import { keepName, type NameFormatter } from './stores/parsers.ts';
 import { extractSecrets, formatValue } from './secrets.ts';
 import { formatLocation } from './stores/store.ts';
-import { getSecrecy, getVariable, OWN_VARIABLES, type ValueOf, type VariableName } from './variables.ts';
+import {
+  getSecrecy,
+  getVariable,
+  isKnown,
+  OWN_VARIABLES,
+  type ValueOf,
+  type VariableName,
+} from './variables.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -26,8 +33,8 @@ export function createEnvironmentReader(env: Environment, formatName: NameFormat
     const fullMessage = message + explainStrayText(variable, values[variable] ?? '');
     const name = formatName(variable);
     // The store and the sinks both read the proxies.
-    const isKnown = problems.some((one) => one.variable === name && one.message === fullMessage);
-    if (!isKnown) problems.push({ variable: name, message: fullMessage });
+    const isReported = problems.some((one) => one.variable === name && one.message === fullMessage);
+    if (!isReported) problems.push({ variable: name, message: fullMessage });
   }
 
   /** Returns a variable unparsed, without whitespace and quotes around it. Undefined if it is not set. */
@@ -140,7 +147,13 @@ export const createLoader =
 
 /** Lists the secrets in an environment, for redaction. */
 export function listSecrets(env: Environment): string[] {
-  const secrets = Object.entries(env).flatMap(([variable, value = '']) => {
+  // After a typo in a file of settings, a value can contain the next assignment.
+  const swallowed = Object.entries(env)
+    .flatMap(([variable, value = '']) =>
+      isKnown(variable) ? [...value.matchAll(/([A-Z][A-Z\d_]+)=(\S+)/g)] : [],
+    )
+    .map(([, variable = '', value]) => [variable, value] as const);
+  const secrets = [...Object.entries(env), ...swallowed].flatMap(([variable, value = '']) => {
     const secrecy = getSecrecy(variable);
     // With ETCDCTL_PASSWORD all of ETCDCTL_USER is the name.
     if (secrecy === 'user' && env.ETCDCTL_PASSWORD) return [];

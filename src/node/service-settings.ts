@@ -43,12 +43,20 @@ interface IgnoredLine {
 }
 
 const STORES = new Set(['BACKUP_STORE', 'BACKUP_COPY_STORE']);
+/** A public key in a line that is neither a comment nor an assignment. */
+const STRAY_RECIPIENT = /^(?!\s*(?:[#;]|\w+\s*=)).*\bage1[a-z0-9]{20}/;
 
 /** @param env what the command has instead. A line whose value is in effect anyway is no mistake */
 export async function checkServiceSettings(env: Environment, read = readSettings): Promise<IgnoredLine[]> {
   const { listStrayNames } = await import('../util/systemd-syntax.ts');
   const text = await read();
-  return listStrayNames(typeof text === 'string' ? text : '').flatMap(({ line, name, value }) => {
+  const strays = listStrayNames(typeof text === 'string' ? text : '');
+  if (typeof text === 'string' && !env['BACKUP_AGE_RECIPIENTS']) {
+    const line = text.split('\n').findIndex((one) => STRAY_RECIPIENT.test(one)) + 1;
+    if (line > 0 && !strays.some(({ name }) => name === 'BACKUP_AGE_RECIPIENTS'))
+      strays.push({ line, name: 'BACKUP_AGE_RECIPIENTS', value: 'age1' });
+  }
+  return strays.flatMap(({ line, name, value }) => {
     const isOurs = isKnown(name) || isForCopy(name);
     const found = STORES.has(name) ? { intended: name, isHarmless: false } : findNearMiss(name, value);
     const safeguard = isOurs && found?.intended !== name ? undefined : found;

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createEnvironmentReader } from '../../../src/config/environment.ts';
+import { createEnvironmentReader, listSecrets } from '../../../src/config/environment.ts';
 import { readProxies } from '../../../src/config/sinks.ts';
 import type { VariableName } from '../../../src/config/variables.ts';
 import { checkServiceSettings } from '../../../src/node/service-settings.ts';
 import { assertMentions } from '../../support/util/mentions.ts';
 
+const KEY = `age1${'q'.repeat(58)}`;
 const check = (text: string, env = {}) => checkServiceSettings(env, async () => text);
 
 test('an ignored line that names a variable gets a warning with its number, and without its value', async () => {
@@ -115,6 +116,12 @@ test('a URL with the later lines of the file, or with a space, is refused and no
   assertRefusedUnseen('CLUSTER_NAME', `prod\n${secret}`);
 });
 
+test('a secret that has become part of another value is redacted', () => {
+  for (const start of ['7 ', 'prod', '/a/ca.crt;'])
+    assert.deepEqual(listSecrets({ BACKUP_KEEP_LAST: `${start}AWS_SECRET_ACCESS_KEY=hunter2` }), ['hunter2']);
+  assert.deepEqual(listSecrets({ BACKUP_HOLD: 'before CLUSTER_NAME=production' }), []);
+});
+
 test('a URL can end in a line break or have an escaped space, and the name of a store can have a space', () => {
   const reader = createEnvironmentReader({
     HEARTBEAT_URL: 'https://monitor.example/ping?msg=all%20good\n',
@@ -130,6 +137,12 @@ test('a URL can end in a line break or have an escaped space, and the name of a 
 test('a line is refused if a run would lack its safeguard', async () => {
   for (const [line, variable, env] of [
     ['export BACKUP_AGE_RECIPIENTS=age1abc', 'BACKUP_AGE_RECIPIENTS'],
+    [`BACKUP_AGE_RECIPIENTS=\n${KEY}`, 'BACKUP_AGE_RECIPIENTS'],
+    [`BACKUP-AGE-RECIPIENTS=${KEY}`, 'BACKUP_AGE_RECIPIENTS'],
+    [`BACKUP_AGE RECIPIENTS=${KEY}`, 'BACKUP_AGE_RECIPIENTS'],
+    [`export BACKUP_AGE_RECIPIENTS=${KEY}`, 'BACKUP_AGE_RECIPIENTS'],
+    [`BACKUP_AGE_RECIPIENTS="${KEY},\n${KEY}"`, undefined, { BACKUP_AGE_RECIPIENTS: `${KEY},\n${KEY}` }],
+    [`# ${KEY}\nSOPS_AGE_RECIPIENTS=${KEY}`],
     ['export DRY_RUN="true"', 'DRY_RUN'],
     ['export DRYRUN=true', 'DRY_RUN'],
     ['DEFRAG_ENABLED: false', 'DEFRAG_ENABLED'],
