@@ -234,13 +234,14 @@ describe('with two directories', () => {
     assertMentions(stderr, 'BACKUP_COPY_STORE', '[store-not-found]', ENCRYPTED);
   });
 
-  test('fetch points at the copy of a missing backup, and reads it if no complete one is left', async () => {
+  test('verify points at the copy of a missing backup, and fetch reads it', async () => {
     await copy();
     const args = ['fetch', PLAIN, join(second.path, 'snapshot.db')];
     for (const name of [PLAIN, `${PLAIN}.json`]) await rm(inFirst(name));
-    await assertCommandRefused(args, env, 4, 'backup-not-found', '--store copy');
-    for (const name of [ZSTD, ENCRYPTED]) await rm(inFirst(name));
+    await assertCommandRefused(['verify', PLAIN], env, 4, 'backup-not-found', '--store copy');
     assert.equal((await runJson(args, env)).store, inSecond(''));
+    for (const name of [ZSTD, ENCRYPTED]) await rm(inFirst(name));
+    assert.equal((await runJson([...args.slice(0, 2), `${args[2]}.2`], env)).store, inSecond(''));
   });
 
   test('fetch names both faults if neither store can be read', async () => {
