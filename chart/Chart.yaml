@@ -20,7 +20,7 @@ annotations:
   # `npm run docs` copies them from CHANGELOG.md.
   artifacthub.io/changes: |
     - kind: added
-      description: The guard stops a write loop before etcd refuses writes, also on a single member. The file then keeps its size for `guard.minPause`, so `EtcdQuotaUsage` can fire.
+      description: The guard stops a write loop before etcd refuses writes, also on a single member, unless its checks mount a PVC. The file then keeps its size for `guard.minPause`, so `EtcdQuotaUsage` can fire.
     - kind: added
       description: "`status` shows the last rescue of the past day."
     - kind: added
@@ -30,7 +30,7 @@ annotations:
     - kind: changed
       description: With backups on node disks, `restore` has no default, and `latest` refuses, if another node has or may have a newer backup.
     - kind: changed
-      description: "`restore` does not propose a member that the last run has outvoted, nor any if no majority agreed. `--from-member` takes it, even if it has lost writes."
+      description: "`restore` does not propose a member that the last run has outvoted, nor, on that run's node, any if no majority agreed. `--from-member` takes it, even if it has lost writes."
     - kind: changed
       description: If the members differ and no majority agrees, runs back them up in turns.
     - kind: changed
