@@ -97,7 +97,15 @@ async function prepareTier(name: string, tier: Tier): Promise<NodeJS.ProcessEnv>
   if ((positionals.includes(name) || name === 'e2e') && tier.tools.length > 0) {
     const begun = performance.now();
     // Niced, because other tiers are already running.
-    await runCommand('nice', '-n', '10', process.execPath, 'test/runner/tools.ts', name);
+    await runCommand(
+      'nice',
+      '-n',
+      '10',
+      process.execPath,
+      'test/runner/tools.ts',
+      name,
+      ...(values.short ? ['--short'] : []),
+    );
     toolsMs += performance.now() - begun;
   }
   if (name !== 'unit') env.JOB_SCRIPT ??= await (bundled ??= bundleJob());

@@ -33,6 +33,8 @@ type Tool = () => Promise<unknown>;
 /** Tests that need the same tools. They are the files `test/NAME/**` that end in `.test.ts`. */
 export interface Tier extends Scheduling {
   tools: Tool[];
+  /** Tools that only the long tests need. */
+  longTools?: Tool[];
   /** Files that need all CPUs. They run after the others, one at a time. */
   alone?: string[];
   /** Prepares what the tests share. Returns what it adds to their environment. */
@@ -70,11 +72,17 @@ const NODE: Tool[] = [...CONTROLLERS, () => kubernetes('kubelet'), crictl, () =>
 export const TIERS = {
   unit: { tools: [], isQuick: true, prepare: async () => ({ [UNIT_RUN]: 'true' }) },
   core: { tools: CORE },
-  etcd: { tools: [...CORE, ...OTHER_ETCDS, failingEtcd, boltMaker, fuseFolder, ...STORES, chromium] },
+  etcd: {
+    tools: [...CORE, ...OTHER_ETCDS, boltMaker, fuseFolder, ...STORES],
+    longTools: [failingEtcd, chromium],
+  },
   stores: { tools: [...CORE, ...STORES, ...CLOUDS, ...MONITORING, fuseFolder, () => helm('4.3')] },
   random: { tools: [...CORE, ...OTHER_ETCDS, versitygw, ...CLOUDS] },
   matrix: { tools: [...CORE, ...OTHER_ETCDS, ...DRILL, () => helm('4.3'), () => etcdBinary('3.5.16')] },
-  chart: { tools: [...CORE, ...API, OLDER_API, ...CONTROLLERS, ...MONITORING, helmDocs, actionlint] },
+  chart: {
+    tools: [...CORE, ...API, ...CONTROLLERS, ...MONITORING, helmDocs, actionlint],
+    longTools: [OLDER_API],
+  },
   e2e: {
     tools: [
       ...CORE,
@@ -123,6 +131,8 @@ const PROGRAMS: Record<string, Tool[]> = {
 export const isTier = (name: string): name is keyof typeof TIERS => Object.hasOwn(TIERS, name);
 
 /** The tools of a tier or a program; undefined if there is none of that name. */
-export function findTools(name: string): Tool[] | undefined {
-  return isTier(name) ? TIERS[name].tools : PROGRAMS[name];
+export function findTools(name: string, isShort = false): Tool[] | undefined {
+  if (!isTier(name)) return PROGRAMS[name];
+  const { tools, longTools = [] }: Tier = TIERS[name];
+  return isShort ? tools : [...tools, ...longTools];
 }
