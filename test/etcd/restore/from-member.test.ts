@@ -101,7 +101,7 @@ describe('restore --from-member', { concurrency: 2 }, () => {
         cluster.node(1).peerUrl,
         '--yes',
       );
-      await mistake.expect(/--join HOST --replace-healthy/);
+      await mistake.expect(/--join \S+ --replace-healthy/);
     }
     await Promise.all([
       restoreOn(survivor, '--from-member', '--yes', '--replace-healthy', '--start'),

@@ -321,6 +321,8 @@ for (const [store, keepLast, warnings] of [
 
 test('a deleted Node is reported if its last backup is held, although the rules would not keep it', async () => {
   const { on, add, remove } = createNodes('held');
+  // etcd keeps only the newest records, and the other tests have left many.
+  await cluster.etcdctl('del', '--prefix', 'etcd-upkeep/nodes/');
   const keepOne = (node: string) => ({ ...on(node), BACKUP_KEEP_LAST: '1' });
   await add('cp-1', 'cp-2');
   await backUp({ ...keepOne('cp-1'), BACKUP_HOLD: 'before the upgrade' }, 10);
