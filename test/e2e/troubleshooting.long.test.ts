@@ -70,7 +70,7 @@ test('diff finds a deleted object in encrypted backups', async () => {
 const MISTAKES: [row: string, message: RegExp, values: object][] = [
   [
     'hostPath type check failed',
-    /FailedMount.*hostPath type check failed: \/etc\/none/,
+    /FailedMount.*hostPath type check failed. \/etc\/none/,
     { etcd: { ...etcd, tls: { hostPath: { cacert: '/etc/none' } } } },
   ],
   [
@@ -235,11 +235,8 @@ test('a Job on a dead node stays active until its Node is deleted', async () => 
 
 test('Helm accepts the value that it has quoted', async () => {
   const drill = { ageIdentity: { existingSecret: '' } };
-  await assert.rejects(
-    release.change({ drill }),
-    /value must be '.*drill.enabled and browse.enabled to false/,
-  );
-  await release.change({ drill: { ...drill, enabled: false }, browse: { enabled: false } });
+  await assert.rejects(release.change({ drill }), /value must be '.*drill.enabled to false/);
+  await release.change({ drill: { ...drill, enabled: false } });
 });
 
 test('runOnInstall ends the wait for a PVC', async () => {
