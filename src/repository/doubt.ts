@@ -142,11 +142,11 @@ export function explainNewerBackup(
         (isRenamed(newer) ? `, with --cluster ${newer.cluster.name}` : '');
     return { text, isRecorded: true };
   }
-  if (own === undefined && hasLater)
-    return { text: `this node has no backup from before that time. ${LIST_ALL}`, isRecorded: true };
+  if (own === undefined)
+    return hasLater ? { text: `this node has no such backup. ${LIST_ALL}`, isRecorded: true } : undefined;
 
   // A record is written after its backup. Without one of this backup or a later one, etcd has lost or missed some.
-  if (own === undefined || (current.length > 0 && others.length === 0)) return undefined;
+  if (current.length > 0 && others.length === 0) return undefined;
   // The gaps between one node's backups say nothing about the schedule.
   if (!isOverdue(own.startedAt, findAgeLimitMs(own, []), time)) return undefined;
   const text = `${own.name} was taken ${formatWhen(own.startedAt, now)}, so another node may have a newer one. ${LIST_ALL}`;
@@ -170,13 +170,8 @@ async function mayMissBackups(
   }
   if (hasPeers) return true;
   // Only the database lists the members. The command itself reports a backup that cannot be read.
-  const reading = {
-    store: repository.store,
-    manifest,
-    signal,
-    checkStructure: true,
-    onRead: () => undefined,
-  };
+  const { store } = repository;
+  const reading = { store, manifest, signal, checkStructure: true, onRead: () => undefined };
   const structure = await readBackup({ ...reading, identities: loadIdentities(env) }).catch(
     (error: unknown) => {
       if (!(error instanceof Failure)) throw error;

@@ -77,12 +77,8 @@ async function openBackup(
 ): Promise<Snapshot> {
   const { env, note } = context;
   const settings = loadRecoverySettings(env);
-  const { found, doubt } = await chooseBackup(
-    which,
-    () => openRepository(settings, context),
-    context,
-    access,
-  );
+  const open = () => openRepository(settings, context);
+  const { found, doubt } = await chooseBackup(which, open, context, access);
   if (doubt) {
     const selector = which instanceof Date ? '--before and its time' : 'latest, which is the default';
     const anyway =
